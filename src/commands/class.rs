@@ -25,7 +25,7 @@ use lab_teach::assignment;
 use lab_teach::freeze::{self, Adopt, Revision};
 use lab_teach::grader::dry_run::Finding;
 use lab_teach::grader::{ci, proof, repositories};
-use lab_teach::marking::course::{self, Part};
+use lab_teach::marking::course::Course;
 
 mod open;
 mod update;
@@ -244,6 +244,7 @@ fn hand_out(
     update::print_frozen(&revision);
     warn_of_own_chapters(&revision.class);
     warn_of_own_exercises(&revision.class);
+    note_public_solutions(&revision.class);
 
     if written.is_packed_for_moodle {
         let packed = out.join(assignment::FOR_MOODLE);
@@ -328,32 +329,23 @@ fn fetch(dir: &Path, content: &Content, url: &str, out: Option<PathBuf>) -> Resu
 
 /// Prints the points of several assignments. The exit code is 1 if the teacher still has something to decide.
 fn print_table(folders: &[PathBuf], content: &Content) -> Result<ExitCode, CliError> {
-    let is_course = |folder: &PathBuf| folder.join(COURSE).is_file();
-    let mut columns = Vec::new();
-    let mut has_questions = false;
-    for folder in folders {
-        let parts =
-            if is_course(folder) { course::parts(folder)? } else { vec![Part { dir: folder.clone(), weight: None }] };
-        for part in parts {
-            let dir = part.dir.display();
-            let Some(results) = part.results(content)? else {
-                if !is_course(folder) {
-                    return Err(CliError::usage(format!("{dir} has no grades yet; run `swarmlab grade` for it first")));
-                }
-                eprintln!("Note: {dir} has no grades yet, so it doesn't count.");
-                continue;
-            };
-
-            for matter in course::open_matters(&results) {
-                eprintln!("{dir}: still to decide: {matter}.");
-                has_questions = true;
-            }
-            columns.push(part.column(&results));
+    let read =
+        |dir: &PathBuf| if dir.join(COURSE).is_file() { Course::read(dir) } else { Ok(Course::of_assignment(dir)) };
+    let courses = folders.iter().map(read).collect::<Result<Vec<_>, _>>()?;
+    let term = Course::term(&courses, |course, part| {
+        let dir = part.dir.display();
+        let summary = part.summary(content)?;
+        if summary.is_none() && !course.has_settings() {
+            return Err(CliError::usage(format!("{dir} has no grades yet; run `swarmlab grade` for it first")));
+        } else if summary.is_none() {
+            eprintln!("Note: {dir} has no grades yet, so it doesn't count.");
         }
-    }
+        Ok(summary)
+    })?;
 
-    say!("{}", classroom::report::term::csv(&columns, folders.iter().any(is_course)).trim_end());
-    Ok(ExitCode::from(u8::from(has_questions)))
+    term.open.iter().for_each(|(place, matter)| eprintln!("{}: still to decide: {matter}.", place.display()));
+    say!("{}", classroom::report::term::csv_of(&term.rows).trim_end());
+    Ok(ExitCode::from(u8::from(!term.open.is_empty())))
 }
 
 /// Returns the edition that `class handout` hands out.
@@ -374,6 +366,19 @@ fn warn_of_own_chapters(class: &Class) {
                  up later exercises. To keep a lab's answers private, move it to `exercises/`."
             );
         }
+    }
+}
+
+fn note_public_solutions(class: &Class) {
+    let chapters = &class.assignment.chapters().chapters;
+    let is_built_in = |lab: &String| chapters.get(lab).is_some_and(|chapter| chapter.provenance != Provenance::Own);
+    let public = class.any.exercises.iter().filter(|exercise| exercise.of_book && is_built_in(&exercise.lab.id));
+    let ids = Vec::from_iter(public.map(|exercise| exercise.id.as_str())).join("`, `");
+    if !ids.is_empty() {
+        eprintln!(
+            "Note: the book has the solution to `{ids}`, and a student who pastes it gets full marks. For marks that matter, \
+             assign incidents with `swarmlab class new NAME --incidents AREAS`."
+        );
     }
 }
 

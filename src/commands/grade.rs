@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use classroom::grade::{Grade, Standing};
 use classroom::report::systems::{self, Repository};
-use classroom::report::{ClassGrades, Decisions, Matter, Results, Subject, Topic, table};
+use classroom::report::{ClassGrades, Matter, Results, Subject, Topic, table};
 
 use crate::commands::args::LabsDir;
 use crate::commands::remedy::with_remedy;
@@ -154,13 +154,12 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         check_machine(args.trusted)?;
     }
 
-    let Work { mut download, book, scope, out, timed } = gather(args, &mut class, &content)?;
-    let mut warnings = std::mem::take(&mut download.warnings);
+    let Work { download, book, scope, out, timed } = gather(args, &mut class, &content)?;
     let options = grade_options(args, &scope, out);
     let mut examined = Examined::read(&class, download, &options.cache_dir()?)?;
     let without_work =
         timed.iter().filter(|id| scope != Scope::Submission && examined.evidence.submissions_of(id).is_empty());
-    warnings.extend(without_work.map(|id| unused_time(id)));
+    examined.warnings.extend(without_work.map(|id| unused_time(id)));
 
     let fresh = examined.replay(&class, &options, &*engine, &content)?;
     if !book.is_trial {
@@ -182,8 +181,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         return Ok(summary::shard(&marker.results, options.out.path()));
     }
     marker.accept_all(|matter| is_accepted(args, &scope, matter))?;
-    marker.results.warnings.append(&mut warnings);
-    report(args, &marker.class, marker.results, left_out, &scope, &options.out)
+    report(args, marker, left_out, &scope, &options.out)
 }
 
 /// What one run grades.
@@ -364,22 +362,21 @@ fn grade_options(args: &Args, scope: &Scope, out: OutputDir) -> GradeOptions {
 /// Writes the reports, prints the results in the chosen format, and returns the exit code.
 fn report(
     args: &Args,
-    class: &Class,
-    mut results: Results,
+    mut marker: Marker,
     left_out: usize,
     scope: &Scope,
     out: &OutputDir,
 ) -> Result<ExitCode, CliError> {
     // Reject an unknown student before anything is written.
-    scope.single_grade(&results.class)?;
-    let mut written = reports::Written::default();
+    scope.single_grade(&marker.results.class)?;
+    let queued = marker.queue().len();
     let has_all_grades = left_out == 0 && *scope != Scope::Submission;
-    if has_all_grades {
-        let mut decisions = Decisions::default();
-        decisions.overwrite = args.overwrite && *scope == Scope::Class;
-        written = reports::all(class, &mut results, decisions, out)?;
-    }
+    let (written, results) = match has_all_grades {
+        true => marker.write_reports(args.overwrite && *scope == Scope::Class)?,
+        false => (reports::Written::default(), marker.results),
+    };
 
+    let class = &marker.class;
     let grades = &results.class;
     let single_grade = scope.single_grade(grades)?;
     let single_report = match single_grade {
@@ -402,8 +399,8 @@ fn report(
     print_notes(&results, single_grade, scope);
     if *scope == Scope::Submission && args.format == Format::Pretty {
         eprintln!("\nThis was a trial. To add the submission to the gradebook, run the same command with --keep.");
-    } else if *scope != Scope::Submission && !results.matters().is_empty() {
-        let count = lab_runner::report::count(results.matters().len(), "item");
+    } else if *scope != Scope::Submission && queued > 0 {
+        let count = lab_runner::report::count(queued, "item");
         eprintln!("\nThe queue has {count}. Open it with `{}`, or add `list` to print it.", mark_command(args, class));
     }
     Ok(exit_code(args.format, &results, single_grade, left_out))

@@ -30,6 +30,7 @@ Examples:
   swarmlab mark show ada/scale                        show an answer, its replay and its history
   swarmlab mark give 1.5 ada/scale -m 'Almost.'       set its points, with a comment
   swarmlab mark assign final.zip bob                  say whose work a file is
+  swarmlab mark publish worksheet.csv                 show what the course system lacks, and write the upload
 
 An ITEM is a name from `list`, STUDENT/EXERCISE, or STUDENT for the total. A decision holds until that work changes.")]
 pub struct Args {
@@ -91,7 +92,7 @@ enum Command {
     },
     /// Say when a file was handed in
     Date {
-        /// The file's id or name
+        /// The file's id or name, or the student whose graded work it is
         file: String,
         /// The time, such as `2026-10-05 21:59` in the assignment's time zone
         time: String,
@@ -101,6 +102,13 @@ enum Command {
         /// The files' ids or names, or a download's name
         #[arg(required = true, value_name = "FILE")]
         files: Vec<String>,
+    },
+    /// Show which grades in the course system differ from the marks, and write the file to upload
+    Publish {
+        /// The course system's latest export [default: the newest in the gradebook]
+        export: Option<PathBuf>,
+        #[command(flatten)]
+        output: Output,
     },
     /// Take a decision back
     Undo {
@@ -127,6 +135,9 @@ struct Items {
     /// Include the answers that failed in the same way
     #[arg(long)]
     alike: bool,
+    /// Leave out the partners who handed in the same answer
+    #[arg(long)]
+    alone: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -153,6 +164,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         Command::Files(output) => return print::files(&marker.files(), output.format),
         Command::Show { item, output } => return print::item(&marker.item(&marker.find(item)?), output.format),
         Command::Shell { item, node } => return shell(args, &marker, item, node.as_deref(), &content),
+        Command::Publish { export, output } => return publish(&mut marker, export.as_deref(), output.format, &content),
         Command::Accept(items) => decide(&mut marker, items, &Action::Accept)?,
         Command::Give { points, items } => decide(&mut marker, items, &Action::Give(points.clone()))?,
         Command::Excuse { students } => marker.decide(students, &Action::Excuse, "")?,
@@ -171,13 +183,36 @@ fn execute(args: &Args) -> Result<(), CliError> {
     for decision in &decisions {
         let end =
             if matches!(command, Command::Undo { .. }) { "undone".into() } else { format!("decision {}", decision.id) };
-        let grade = decision.subject.student().and_then(|student| marker.results.class.of(student));
-        let total = grade.map(|grade| format!(" Total: {}.", marker.total(grade))).unwrap_or_default();
-        say!("{}: {decision} ({end}).{total}", decision.subject);
+        say!("{}: {decision} ({end}).{}", decision.subject, totals(&marker, &decision.subject));
     }
-    marker.write_reports()?;
-    say!("The reports are up to date. The queue has {}.", count(marker.results.matters().len(), "item"));
+
+    let (written, _) = marker.write_reports(false)?;
+    say!("The reports are up to date. The queue has {}.", count(marker.queue().len(), "item"));
+    print::published_briefly(&written, &decisions);
     Ok(())
+}
+
+/// Describes the totals of a decision's student, and of the partners who have the same answer.
+fn totals(marker: &Marker, subject: &Subject) -> String {
+    let total = |subject: &Subject| {
+        subject.student().and_then(|id| marker.results.class.of(id)).map(|grade| marker.total(grade))
+    };
+    let own = total(subject).map(|total| format!(" Total: {total}."));
+    let partners = marker.copies_of(subject).into_iter();
+    own.into_iter()
+        .chain(partners.filter_map(|copy| Some(format!(" Partner {}: {}.", copy.student()?, total(&copy)?))))
+        .collect()
+}
+
+fn publish(marker: &mut Marker, export: Option<&Path>, format: Format, content: &Content) -> Result<(), CliError> {
+    let mut warnings = export.map(|file| marker.add_export(file, content)).transpose()?.unwrap_or_default();
+    let (written, mut results) = marker.write_reports(false)?;
+    warnings.append(&mut results.warnings);
+    warnings.iter().for_each(|warning| eprintln!("Warning: {warning}."));
+    if written.published.is_empty() {
+        return Err(CliError::usage("there is no export to compare with; pass one from Moodle, Canvas or Blackboard"));
+    }
+    print::published(&written, results.undecided.map_or(0, |open| open.len()), marker.out(), format)
 }
 
 fn decide(marker: &mut Marker, items: &Items, action: &Action) -> Result<Vec<Decision>, CliError> {
@@ -187,7 +222,7 @@ fn decide(marker: &mut Marker, items: &Items, action: &Action) -> Result<Vec<Dec
     }
     names.sort();
     names.dedup();
-    marker.decide(&names, action, items.comment.as_deref().unwrap_or_default())
+    marker.decide_for(&names, action, items.comment.as_deref().unwrap_or_default(), items.alone)
 }
 
 fn shell(args: &Args, marker: &Marker, item: &str, node: Option<&str>, content: &Content) -> Result<(), CliError> {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::assignment::{Assignment, Edition};
 use crate::sheet::facts::Facts;
-use crate::submission::Submission;
+use crate::submission::{Intake, Submission};
 use crate::text::cut;
 use crate::{Files, limits};
 
@@ -29,6 +29,20 @@ pub struct Alike {
     pub lines: Vec<String>,
 }
 
+/// Answers that have the same words. That alone shows nothing: an exercise may have only one natural solution.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Match {
+    /// The id of the exercise or the written question.
+    pub exercise: String,
+    /// The students' ids.
+    pub students: Vec<String>,
+    /// Whether the answers contain the book's solution. Otherwise, they are written answers that equal each other.
+    pub with_book: bool,
+}
+
+/// Shorter written answers are often the same by chance.
+const MIN_WRITTEN_WORDS: usize = 5;
 /// The minimum number of sheets needed to estimate how rare a line or word is.
 const MIN_SHEETS: usize = 5;
 /// The minimum overlap for reporting two sheets as similar, in bits. The rarity weights of their shared lines and words
@@ -98,8 +112,58 @@ pub fn typed_attachments(files: &Files) -> Files {
     typed
 }
 
-/// Like [`alike`], for some of a class's submissions.
-pub(crate) fn among(assignment: &Assignment, edition: &Edition, submissions: Vec<&Submission>) -> Vec<Alike> {
+/// Like [`alike`], but leaves out the members of a group after the first, because they are meant to hand in the same work.
+pub(crate) fn in_class(assignment: &Assignment, edition: &Edition, intake: &Intake) -> Vec<Alike> {
+    among(assignment, edition, independent(intake).map(|at| &intake.submissions[at]).collect())
+}
+
+/// Returns the positions of the submissions, without the copies that a group's other members have.
+fn independent(intake: &Intake) -> impl Iterator<Item = usize> {
+    let mut first_of_group = BTreeMap::new();
+    (0..intake.submissions.len()).filter(move |at| {
+        let origin = &intake.origins[*at];
+        let student = &intake.submissions[*at].student.id;
+        let group = BTreeSet::from_iter(&intake.files[origin.file].students);
+        origin.is_own && (group.len() < 2 || *first_of_group.entry(group).or_insert(student) == student)
+    })
+}
+
+/// Finds the answers that contain the book's solution, and the written answers that equal each other.
+pub(crate) fn matches(assignment: &Assignment, edition: &Edition, intake: &Intake) -> Vec<Match> {
+    let counted = Vec::from_iter(independent(intake).filter(|at| intake.submissions[*at].counts));
+    let found = |exercise: &str, students: BTreeSet<&String>, with_book| Match {
+        exercise: exercise.to_owned(),
+        students: students.into_iter().cloned().collect(),
+        with_book,
+    };
+
+    let mut all = Vec::new();
+    for exercise in edition.exercises.iter().filter(|exercise| exercise.of_book) {
+        let solution = Vec::from_iter(exercise.step().solution.iter().map(|command| words(&command.line)));
+        let has_solution = |submission: &&Submission| {
+            let typed = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
+            let has = |wanted: &Vec<&str>| typed.into_iter().flatten().any(|command| words(&command.line) == *wanted);
+            !solution.is_empty() && solution.iter().all(has)
+        };
+        let submissions = counted.iter().map(|at| &intake.submissions[*at]);
+        let students = BTreeSet::from_iter(submissions.filter(has_solution).map(|submission| &submission.student.id));
+        all.extend((!students.is_empty()).then(|| found(&exercise.id, students, true)));
+    }
+
+    for question in &assignment.questions {
+        let mut by_words: BTreeMap<Vec<String>, BTreeSet<&String>> = BTreeMap::new();
+        for at in &counted {
+            let words = intake.origins[*at].prose.answers.get(&question.id).map(|text| crate::text::words(text));
+            if let Some(words) = words.filter(|words| words.len() >= MIN_WRITTEN_WORDS) {
+                by_words.entry(words).or_default().insert(&intake.submissions[*at].student.id);
+            }
+        }
+        all.extend(by_words.into_values().filter(|same| same.len() > 1).map(|same| found(&question.id, same, false)));
+    }
+    all
+}
+
+fn among(assignment: &Assignment, edition: &Edition, submissions: Vec<&Submission>) -> Vec<Alike> {
     let mut last: BTreeMap<&str, &Submission> = BTreeMap::new();
     for submission in submissions.into_iter().filter(|submission| submission.sheet.is_some()) {
         last.insert(&submission.student.id, submission);

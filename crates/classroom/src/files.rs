@@ -19,6 +19,23 @@ pub struct Files {
 /// The names of metadata files that operating systems, editors and version control systems leave in folders.
 const JUNK: &[&str] = &["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".git", ".gitignore", ".idea", ".vscode"];
 
+/// Returns whether a file or folder is such metadata. WSL stores a download's origin beside it, as `NAME:Zone.Identifier`.
+pub fn is_junk(name: &str) -> bool {
+    JUNK.contains(&name) || name.starts_with("._") || name.ends_with("Zone.Identifier")
+}
+
+/// Returns a file's name without its extensions. Other dots are part of the name, as in `kim.minsu.md`.
+pub fn stem(name: &str) -> &str {
+    const EXTENSIONS: [&str; 22] = [
+        "7z", "csv", "doc", "docx", "gz", "htm", "html", "markdown", "md", "odt", "pdf", "rar", "rtf", "sh", "tar",
+        "tgz", "tsv", "txt", "xls", "xlsx", "xz", "zip",
+    ];
+    match name.rsplit_once('.') {
+        Some((start, end)) if !start.is_empty() && EXTENSIONS.contains(&end.to_lowercase().as_str()) => stem(start),
+        _ => name,
+    }
+}
+
 impl Files {
     /// Creates an empty folder.
     pub fn new() -> Self {
@@ -38,7 +55,7 @@ impl Files {
                 "a relative path that stays inside the folder",
             );
         };
-        if parts.iter().any(|part| JUNK.contains(part) || part.starts_with("._")) {
+        if parts.iter().any(|part| is_junk(part)) {
             return Ok(());
         }
         if parts.iter().any(|part| part.chars().any(is_invisible)) {

@@ -4,7 +4,8 @@
 //!
 //! - An exercise's points are split among its checks by weight. Checks that also pass before the exercise (`always`
 //!   in `lab.toml`) earn nothing unless at least one other check passes.
-//! - An answer that fails a `prohibition` check earns at most half of the exercise's points, whatever the weights.
+//! - An answer that fails a `prohibition` check earns at most half of the exercise's points, whatever the weights. So does one
+//!   that fails any visible check with a weight, unless the assignment was frozen before that rule, or never.
 //! - Hint penalties, and then late penalties, deduct a percentage of the points earned.
 //! - Checks that this machine can't run (`requires`, `skip`) count towards neither the earned nor the possible points.
 //! - An infrastructure error isn't a failure. The exercise and the whole submission stay unscored, rather than scoring
@@ -167,9 +168,8 @@ impl Assignment {
             let answered = sheet.answers.get(&exercise.id).is_some_and(|commands| !commands.is_empty());
             let hints = sheet.hints.get(&exercise.id).copied().unwrap_or(0);
             let replay = replays.iter().find(|replay| replay.exercise == exercise.id);
-            let cost = hints.saturating_mul(self.hint_costs);
             let grade =
-                if answered { grade_exercise(exercise, replay, hints, cost) } else { unanswered(exercise, hints) };
+                if answered { grade_exercise(self, exercise, replay, hints) } else { unanswered(exercise, hints) };
             exercises.push(grade);
         }
         exercises.extend(self.unanswered_questions());
@@ -177,7 +177,7 @@ impl Assignment {
         let mut notes = submission.notes.clone();
         notes.extend(replay_notes(&submission.sheet_path, sheet, &exercises, replays));
         for (exercise, grade) in edition.exercises.iter().zip(&exercises) {
-            notes.extend(cap_note(&submission.sheet_path, exercise, grade));
+            notes.extend(cap_note(self, &submission.sheet_path, exercise, grade));
         }
 
         let late = self.lateness_of(&submission.student.id, submission.submitted);
@@ -257,10 +257,10 @@ fn replay_notes(path: &str, sheet: &Sheet, exercises: &[ExerciseGrade], replays:
 }
 
 /// Explains why an exercise earned only half of its points, if its weights alone would have given it more.
-fn cap_note(path: &str, exercise: &Exercise, grade: &ExerciseGrade) -> Option<Diagnostic> {
+fn cap_note(assignment: &Assignment, path: &str, exercise: &Exercise, grade: &ExerciseGrade) -> Option<Diagnostic> {
     // Only a graded exercise is sure to have a result for each check.
     grade.points?;
-    let mut tally = Tally::default();
+    let mut tally = Tally { caps_unsolved: assignment.caps_unsolved, ..Tally::default() };
     for (weighted, result) in exercise.checks.iter().zip(&grade.checks) {
         tally.add(weighted, &result.report);
     }
@@ -271,10 +271,9 @@ fn cap_note(path: &str, exercise: &Exercise, grade: &ExerciseGrade) -> Option<Di
     } else {
         broken.check.words.trim_end_matches('.')
     };
-    let found = format!(
-        "“{}” earns at most half of its points, because the answer breaks one of its restrictions",
-        grade.title
-    );
+    let cause =
+        if broken.check.is_prohibition() { "the answer breaks one of its restrictions" } else { "it isn't solved" };
+    let found = format!("“{}” earns at most half of its points, because {cause}", grade.title);
     let line = grade.commands.first().map_or(1, |ran| ran.line);
     Some(Diagnostic::new(path, line, found, expected))
 }
@@ -321,10 +320,11 @@ fn blank(id: &str, title: &str, most: Points) -> ExerciseGrade {
     }
 }
 
-/// Grades an answer from its replay. `cost` is the penalty for its hints, in percent.
-fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -> ExerciseGrade {
+/// Grades an answer from its replay.
+fn grade_exercise(assignment: &Assignment, exercise: &Exercise, replay: Option<&Replay>, hints: u32) -> ExerciseGrade {
+    let cost = hints.saturating_mul(assignment.hint_costs);
     let mut grade = ExerciseGrade { answered: true, ..unanswered(exercise, hints) };
-    let mut tally = Tally::default();
+    let mut tally = Tally { caps_unsolved: assignment.caps_unsolved, ..Tally::default() };
     match replay {
         Some(replay) => tally.trouble.clone_from(&replay.trouble),
         None => tally.trouble = Some(NOT_RUN.to_owned()),
@@ -371,7 +371,9 @@ struct Tally<'e> {
     all: u64,
     /// Whether a check passed that doesn't also pass before the exercise.
     has_real_pass: bool,
-    /// The first prohibition that failed.
+    /// Whether every visible check with a weight is as essential as a prohibition.
+    caps_unsolved: bool,
+    /// The first essential check that failed.
     broken: Option<&'e Weighed>,
     /// The first infrastructure error.
     trouble: Option<String>,
@@ -390,7 +392,7 @@ impl<'e> Tally<'e> {
             }
             Status::Fail => {
                 self.all += weight;
-                if weighted.check.is_prohibition() {
+                if weighted.check.is_prohibition() || (self.caps_unsolved && !weighted.hidden && weight > 0) {
                     self.broken.get_or_insert(weighted);
                 }
             }
@@ -399,7 +401,7 @@ impl<'e> Tally<'e> {
         }
     }
 
-    /// Returns the failed prohibition, if the answer would otherwise earn more than half.
+    /// Returns the essential check that failed, if the answer would otherwise earn more than half.
     fn capped_by(&self) -> Option<&'e Weighed> {
         self.broken.filter(|_| self.has_real_pass && 2 * self.passed > self.all)
     }

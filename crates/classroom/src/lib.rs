@@ -78,7 +78,7 @@ mod text;
 pub mod variant;
 
 pub use assignment::sheet;
-pub use files::Files;
+pub use files::{Files, is_junk, stem};
 pub use points::Points;
 pub use roster::{Roster, Student};
 pub use text::{decode, decode_name};

@@ -38,7 +38,7 @@ pub const STUDENTS: usize = 10_000;
 /// The maximum length of a student's id, name or email address, in characters.
 pub const NAME_CHARS: usize = 200;
 /// The maximum number of exercises in an assignment.
-pub const EXERCISES: usize = 50;
+pub const EXERCISES: usize = 200;
 /// The maximum number of images that an assignment lists.
 pub const IMAGES: usize = 50;
 /// The maximum number of placeholders in an assignment, and of values per placeholder.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use classroom::assignment::{Assignment, Edition, FROZEN};
 use classroom::course::{Directory, Gradebook, read_time};
-use classroom::{Roster, limits};
+use classroom::{Roster, Student, limits};
 use jiff::Timestamp;
 use lab::{Diagnostic, Source};
 
@@ -25,6 +25,11 @@ pub const COURSE: &str = "course.toml";
 /// Returns the folder of the course that an assignment belongs to.
 pub fn course_of(assignment: &Path) -> Option<PathBuf> {
     Some(assignment.canonicalize().ok()?.parent()?.to_owned()).filter(|parent| parent.join(COURSE).is_file())
+}
+
+/// Returns when a file was last written.
+pub fn modified(file: &Path) -> Option<Timestamp> {
+    file.metadata().ok()?.modified().ok()?.try_into().ok()
 }
 
 fn rosters_in(folder: &Path) -> Vec<PathBuf> {
@@ -94,7 +99,23 @@ impl Class {
     /// Reads a file as the roster or, if there already is one, as a further source of ids, groups and times.
     pub fn add_roster(&mut self, file: &Path) -> Result<(), CliError> {
         let bytes = self.read_roster(file)?;
-        self.add_gradebook(self.parse_roster(file, &bytes)?)
+        let mut book = self.parse_roster(file, &bytes)?;
+        book.made = modified(file);
+        self.add_gradebook(book)
+    }
+
+    /// Recognizes the students of an earlier roster whose names or addresses have changed.
+    pub fn remember(&mut self, students: &[Student]) -> Result<(), CliError> {
+        self.assignment.remember(students);
+        self.enroll()
+    }
+
+    fn enroll(&mut self) -> Result<(), CliError> {
+        for note in self.assignment.recognize(&mut self.directory) {
+            eprintln!("Note: {note}.");
+        }
+        self.roster.clone_from(self.directory.roster());
+        self.assignment.enroll(&mut self.directory).map_err(|found| in_folder(&self.folder, found))
     }
 
     /// Returns the content of a roster's file, which becomes one of the inputs.
@@ -144,7 +165,7 @@ impl Class {
 
         self.notes.extend(book.notes.iter().cloned());
         self.gradebooks.push((book, links));
-        self.assignment.enroll(&mut self.directory).map_err(|found| in_folder(&self.folder, found))
+        self.enroll()
     }
 
     /// Adds a note for each row that has the name of a student in the roster, but another address.

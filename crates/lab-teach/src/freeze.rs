@@ -13,6 +13,7 @@ use lab_runner::folder;
 use lab_runner::released::RELEASES;
 use lab_runner::tasks::{Basis, Tasks};
 
+use crate::gradebook::Store;
 use crate::grader::download::Download;
 
 /// The file that keeps the frozen copy that was replaced last.
@@ -75,8 +76,14 @@ impl Revision {
             }
         } else if !matches!(adopt, Adopt::Release(_)) {
             next.name_edition();
+            if !matches!(adopt, Adopt::Nothing) && !Store::open(dir, None)?.exists() {
+                next.cap_unsolved();
+            }
         }
-        Ok(Self { class: Class::with(dir, next)?, basis, replaced })
+
+        let mut class = Class::with(dir, next)?;
+        class.assignment.remember(&class.roster.students);
+        Ok(Self { class, basis, replaced })
     }
 }
 
@@ -158,7 +165,7 @@ pub fn select_tasks(class: &mut Class, download: &Download, content: &Content) -
 pub fn unadopted_edits(class: &Class, content: &Content) -> Result<Option<String>, CliError> {
     let draft = Tasks::open(&class.folder, content)?.draft(class.assignment.chapters());
     let is_unchanged = draft.is_ok_and(|draft| draft.has_tasks_of(&class.assignment));
-    let warning = "you have edited the exercises since they were frozen, and grading doesn't use those edits. Run \
+    let warning = "you have edited the exercises or questions since they were frozen, and grading doesn't use those edits. Run \
                    `swarmlab class update` to adopt them";
     Ok((!is_unchanged).then(|| warning.to_owned()))
 }

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use classroom::limits;
 use classroom::marking::Decision;
+use classroom::report::published::Publication;
 use jiff::Timestamp;
 use lab_runner::digest::key;
 use lab_runner::error::CliError;
@@ -29,9 +30,11 @@ const FILES: &str = "files";
 const DOWNLOADS: &str = "downloads";
 const DECISIONS: &str = "decisions";
 const REPLAYS: &str = "replays";
+const UPLOADS: &str = "uploads";
 
 const DOWNLOAD: FileFormat = FileFormat { name: "the record of a download", version: 1, max_bytes: 64 << 20 };
-const DECISION: FileFormat = FileFormat { name: "the decision", version: 1, max_bytes: 1 << 20 };
+const DECISION: FileFormat = FileFormat { name: "the decision", version: 2, max_bytes: 1 << 20 };
+const UPLOAD: FileFormat = FileFormat { name: "the record of an upload", version: 1, max_bytes: 64 << 20 };
 const REPLAY: FileFormat = FileFormat { name: "the replay", version: 1, max_bytes: 64 << 20 };
 
 #[derive(Serialize, Deserialize)]
@@ -127,6 +130,25 @@ impl Store {
         }
         known.extend(paths);
         Ok(decisions)
+    }
+
+    /// Returns the ids of the stored decisions, without reading them.
+    pub(crate) fn decision_ids(&self) -> Result<BTreeSet<String>, CliError> {
+        let id = |path: &PathBuf| Some(path.file_name()?.to_str()?.split('-').next()?.to_owned());
+        Ok(self.list(DECISIONS)?.iter().filter_map(id).collect())
+    }
+
+    pub(crate) fn add_publication(&self, publication: &Publication) -> Result<(), CliError> {
+        self.add(UPLOAD, UPLOADS, publication.time.get(..10).unwrap_or_default(), publication)
+            .and_then(|path| sync(&path))
+    }
+
+    /// Like [`new_decisions`](Self::new_decisions), for the records of the files to upload.
+    pub(crate) fn new_publications(&self, known: &mut BTreeSet<PathBuf>) -> Result<Vec<Publication>, CliError> {
+        let paths = Vec::from_iter(self.list(UPLOADS)?.into_iter().filter(|path| !known.contains(path)));
+        let publications = paths.iter().map(|path| read(UPLOAD, path)).collect::<Result<_, _>>()?;
+        known.extend(paths);
+        Ok(publications)
     }
 
     /// Lists the replays.

@@ -83,7 +83,12 @@ impl Practice {
 }
 
 /// Has only the hints that were taken, and the debrief only once the incident is over.
-fn incident_view(incident: &OpenIncident, lab: &Lab, record: &Record, progress_file: &ProgressFile) -> Result<Value, CliError> {
+fn incident_view(
+    incident: &OpenIncident,
+    lab: &Lab,
+    record: &Record,
+    progress_file: &ProgressFile,
+) -> Result<Value, CliError> {
     let step = lab_runner::steps::find_step(lab, lab_incident::EXERCISE)?;
     let taken = progress_file.hints_taken(&lab.id, &step.id).min(step.hints.len());
     let debrief = incident.debrief(record);

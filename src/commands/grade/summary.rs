@@ -23,6 +23,7 @@ pub fn class(results: &Results, written: &Written, out: &Path) {
     print_points(grades);
     print_exercises(grades);
     print_students_to_look_at(grades);
+    print_matches(results);
     print_files(results);
 
     if let Some(changes) = &written.changes {
@@ -95,6 +96,19 @@ fn print_students_to_look_at(grades: &ClassGrades) {
     }
 }
 
+fn print_matches(results: &Results) {
+    for (with_book, what) in [(true, "the book's solution"), (false, "the same words as another written answer")] {
+        let answers: usize =
+            results.matches.iter().filter(|one| one.with_book == with_book).map(|one| one.students.len()).sum();
+        if answers > 0 {
+            say!(
+                "  matching    {answers:>3}  {} {what}; the report lists them",
+                if answers == 1 { "answer has" } else { "answers have" }
+            );
+        }
+    }
+}
+
 fn print_files(results: &Results) {
     let mut statuses: BTreeMap<&str, usize> = BTreeMap::new();
     for file in &results.files {
@@ -144,13 +158,13 @@ pub fn problems(results: &Results) {
     questions(results);
 
     let open: Vec<_> = results.files.iter().filter(|file| file.needs_attention).collect();
-    let Some(first) = open.first() else { return };
+    if open.is_empty() {
+        return;
+    }
     eprintln!("\nSome work couldn't be matched to its students:");
     open.iter().for_each(|file| eprintln!("  {}: {}", file.path, file.describe()));
     eprintln!(
-        "Assign or withdraw it with `swarmlab mark`, or name its students in assignment.toml:\n  [owners]\n  {:?} = \"ID\"\n\
-         Until then, the files to upload give no zero to students without a submission.",
-        first.path
+        "Assign or withdraw it with `swarmlab mark`. Until then, the files to upload give no zero to students without a submission."
     );
 }
 

@@ -13,6 +13,9 @@ use super::markdown::{Reader, linked_files};
 use super::stored;
 use crate::{Files, limits};
 
+/// The version of a handout's copy of the chapters.
+const FORMAT_VERSION: u64 = 1;
+
 /// The file beside a `lab.toml` that has the context of its exercises, for handouts.
 pub const CONTEXT: &str = "context.md";
 /// Where a copied chapter is taken to be, for resolving its links.
@@ -77,13 +80,16 @@ impl Book {
         let mut json = Vec::new();
         let mut decoder = ZlibDecoder::new(packed).take(limits::FROZEN_BYTES as u64 + 1);
         decoder.read_to_end(&mut json).map_err(|error| refuse(format!("the file is damaged ({error})")))?;
-        stored::read(Self::FILE, &json, remedy)
+        stored::read(Self::FILE, FORMAT_VERSION, &json, remedy)
     }
 
     pub(super) fn pack(&self) -> Vec<u8> {
         // Writing to memory can't fail.
         let mut encoder = ZlibEncoder::new(Vec::new(), Compression::fast());
-        encoder.write_all(stored::write(self).as_bytes()).and_then(|()| encoder.finish()).unwrap_or_default()
+        encoder
+            .write_all(stored::write(FORMAT_VERSION, self).as_bytes())
+            .and_then(|()| encoder.finish())
+            .unwrap_or_default()
     }
 
     /// Returns the text and the `lab.toml` of a chapter.

@@ -49,6 +49,13 @@ impl Assignment {
         })
     }
 
+    pub(super) fn digests_of_checks(&self) -> BTreeMap<String, String> {
+        self.describe_exercises(|assignment, edition, exercise| {
+            let parts = assignment.all_parts(edition, exercise);
+            digest::short(&[parts.get("checks").map_or(&[], String::as_bytes)])
+        })
+    }
+
     fn describe_exercises<T>(&self, describe: impl Fn(&Self, &Edition, &Exercise) -> T) -> BTreeMap<String, T> {
         let sample = self.edition_with("", variant::first(&self.choices)).or_else(|_| self.edition_of(""));
         // The fallback is unreachable, because reading an assignment validates the second of these editions.
@@ -61,13 +68,17 @@ impl Assignment {
             Choice::OneOf(values) => format!("{name}: {}", values.join(", ")),
             Choice::Number { from, to } => format!("{name}: {from} to {to}"),
         });
-        Parts::from([
+        let mut parts = Parts::from([
             ("id".into(), self.id.clone()),
             ("exercises".into(), lines(self.exercises().map(str::to_owned))),
             ("placeholders".into(), lines(placeholders)),
             ("images".into(), self.images.join("\n")),
             ("secret.txt".into(), format!("digest {}", digest::short(&[&self.secret]))),
-        ])
+        ]);
+        parts.extend(
+            self.questions.iter().map(|question| (format!("question `{}`", question.id), question.text.clone())),
+        );
+        parts
     }
 
     /// Describes an exercise from its TOML, so that every kind of check and every key is covered.

@@ -101,7 +101,10 @@ impl Assignment {
         found: &mut Vec<Diagnostic>,
     ) -> Vec<Weighed> {
         let listed = self.listed_weights(plan, visible.len(), hidden.len());
-        let visible = visible.iter().map(|check| Weighed { check: check.clone(), weight: 1, hidden: false });
+        // Without hints, the values that a check wants would be the best hint of all.
+        let is_riddle = self.handed_out && !self.hints;
+        let visible = visible.iter().map(|check| Check { riddle: check.riddle || is_riddle, ..check.clone() });
+        let visible = visible.map(|check| Weighed { check, weight: 1, hidden: false });
         let hidden = hidden.into_iter().map(|check| Weighed { check, weight: 1, hidden: true });
         let mut checks: Vec<Weighed> = visible.chain(hidden).collect();
 

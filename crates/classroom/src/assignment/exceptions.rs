@@ -1,6 +1,6 @@
 //! The settings in `assignment.toml` that concern the roster, single students and single files. Handouts never contain them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use encoding_rs::{EUC_KR, Encoding, GBK, SHIFT_JIS};
 use jiff::Timestamp;
@@ -12,7 +12,7 @@ use toml::de::DeValue;
 use super::{Assignment, Plan};
 use crate::course::{Directory, Gradebook, Match, RosterFormat};
 use crate::due::Due;
-use crate::{Points, Roster, limits};
+use crate::{Points, Roster, Student, limits};
 
 /// The name of an assignment's settings file.
 pub(super) const FILE: &str = "assignment.toml";
@@ -54,11 +54,6 @@ pub struct Adjustment {
 }
 
 impl Adjustment {
-    pub(crate) fn new(student: &str, exercise: Option<&str>, points: Option<Points>, comment: &str) -> Self {
-        let comment = (!comment.is_empty()).then(|| comment.to_owned());
-        Self { exercise: exercise.map(str::to_owned), points, comment, student: (student.to_owned(), 0) }
-    }
-
     /// Returns the student's id.
     pub fn student(&self) -> &str {
         &self.student.0
@@ -136,6 +131,25 @@ impl Assignment {
         if errors.is_empty() { Ok(()) } else { Err(errors) }
     }
 
+    /// Adds the students of an earlier roster, for [`recognize`](Self::recognize).
+    pub fn remember(&mut self, students: &[Student]) {
+        let mut known = BTreeSet::from_iter(self.earlier_students.clone());
+        self.earlier_students.extend(students.iter().filter(|student| known.insert((*student).clone())).cloned());
+    }
+
+    /// Lets the students whose names or addresses have changed stay who they were. Returns a note about each who was recognized
+    /// only by name.
+    pub fn recognize(&self, directory: &mut Directory) -> Vec<String> {
+        let by_name = directory.remember(&self.earlier_students).into_iter();
+        let note = |(at, former): (usize, String)| {
+            let Student { name, email, .. } = &directory.roster().students[at];
+            format!(
+                "{name} is taken to have changed their address from {former} to {email}. If these are two people, list both in the roster"
+            )
+        };
+        by_name.map(note).collect()
+    }
+
     /// Gives the students the extensions and overrides in Moodle's worksheet. `links` has the position in `roster` of each of
     /// the worksheet's students.
     pub fn adopt_deadlines(&mut self, roster: &Roster, book: &Gradebook, links: &[Option<usize>]) {
@@ -147,23 +161,10 @@ impl Assignment {
         }
     }
 
-    /// Returns whether the teacher has set a student's total.
-    pub(crate) fn sets_total_of(&self, student: &str) -> bool {
-        let mut adjustments = self.exceptions.adjustments.iter();
-        adjustments.any(|one| one.student() == student && one.exercise.is_none() && one.points.is_some())
-    }
-
     /// Returns whether the teacher has given this student an extension, points or a comment.
     pub fn has_exceptions_for(&self, student: &str) -> bool {
         let is_adjusted = self.exceptions.adjustments.iter().any(|adjustment| adjustment.student() == student);
         is_adjusted || self.exceptions.extension_of(student).is_some()
-    }
-
-    /// Returns whether the teacher has set a student's points for an exercise.
-    pub(crate) fn sets_points_of(&self, student: &str, exercise: &str) -> bool {
-        let mut adjustments = self.exceptions.adjustments.iter();
-        adjustments
-            .any(|one| one.student() == student && one.exercise.as_deref() == Some(exercise) && one.points.is_some())
     }
 
     /// Gives a student the deadline that a course system has for them, unless `assignment.toml` already has a later one.

@@ -1,7 +1,7 @@
 //! Freezes the tasks of an assignment when it is handed out, and remembers the editions that came before.
 //!
-//! The *tasks* are the exercises with their texts, checks, weights, set-up and files, and the variants and images. Everything
-//! else in `assignment.toml`, such as dates, points and adjustments, is a *setting*, which takes effect when it is edited.
+//! The *tasks* are the exercises with their texts, checks, weights, set-up and files, the written questions, and the variants and
+//! images. Everything else in `assignment.toml`, such as dates, points and adjustments, is a *setting*, which takes effect when it is edited.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,15 @@ use toml::{Table, Value};
 use super::book::Book;
 use super::exceptions::FILE;
 use super::stamp::Stamp;
-use super::{Assignment, RELEASE, read, stored};
+use super::{Assignment, Question, RELEASE, read, stored};
 use crate::variant::{self, Choices};
-use crate::{Files, digest};
+use crate::{Files, Points, Student, digest};
 
 /// The frozen copy's file name in the teacher's folder.
 pub const FROZEN: &str = "frozen.json";
+
+/// Version 2 added the written questions and the rule for unsolved exercises.
+const FORMAT_VERSION: u64 = 2;
 
 /// The keys of `assignment.toml` that define the tasks.
 const TASK_KEYS: [&str; 4] = ["id", "exercise", "variant", "images"];
@@ -32,6 +35,37 @@ struct Frozen {
     #[serde(with = "stored::files")]
     files: Files,
     book: Book,
+    /// Version 1 leaves them to the settings.
+    questions: Option<Vec<FrozenQuestion>>,
+    #[serde(default)]
+    caps_unsolved: bool,
+    /// The students who got variants, which depend on their ids.
+    #[serde(default)]
+    students: Vec<Student>,
+}
+
+/// A written question. Its title and points count only if `assignment.toml` no longer has it.
+#[derive(Serialize, Deserialize)]
+struct FrozenQuestion {
+    id: String,
+    text: String,
+    title: String,
+    points: Points,
+}
+
+impl FrozenQuestion {
+    fn of(question: &Question) -> Self {
+        let Question { id, text, title, points, .. } = question.clone();
+        Self { id, text, title, points }
+    }
+
+    fn with_settings(self, current: &[Question]) -> Question {
+        let Self { id, text, title, points } = self;
+        match current.iter().find(|question| question.id == id) {
+            Some(question) => Question { text, ..question.clone() },
+            None => Question { id, text, title, points, rubric: Vec::new() },
+        }
+    }
 }
 
 /// What an edition asked, in enough detail to tell whether a later one asks a student the same.
@@ -41,6 +75,10 @@ pub(super) struct Asked {
     choices: Choices,
     /// A digest of the id and the secret, from which the values are drawn.
     seed: String,
+    /// A digest of each exercise's visible checks. Version 1 has neither these nor the questions.
+    #[serde(default)]
+    checks: BTreeMap<String, String>,
+    questions: Option<BTreeMap<String, String>>,
 }
 
 impl Assignment {
@@ -54,7 +92,7 @@ impl Assignment {
     pub fn read_frozen(folder: &Files, frozen: &[u8]) -> Result<Self, Vec<Diagnostic>> {
         let remedy =
             "the file as swarmlab wrote it; restore it from a backup, or delete it and run `swarmlab class handout`";
-        let frozen: Frozen = stored::read(FROZEN, frozen, remedy).map_err(|error| vec![error])?;
+        let frozen: Frozen = stored::read(FROZEN, FORMAT_VERSION, frozen, remedy).map_err(|error| vec![error])?;
 
         let mut assignment = read::with_book(folder, Some(&frozen.files), &frozen.book).map_err(|mut found| {
             let stamp = Stamp { release: Some(frozen.release.clone()), ..Stamp::default() };
@@ -66,18 +104,34 @@ impl Assignment {
         })?;
         assignment.edition = frozen.edition;
         assignment.earlier_editions = frozen.earlier_editions;
+        assignment.caps_unsolved = frozen.caps_unsolved;
+        assignment.earlier_students = frozen.students;
+        if let Some(questions) = frozen.questions {
+            assignment.questions = questions.into_iter().map(|one| one.with_settings(&assignment.questions)).collect();
+        }
         Ok(assignment)
     }
 
     /// Returns the content of the [`FROZEN`] file. It has the solutions and the secret, so it isn't for students.
     pub fn frozen(&self) -> String {
-        stored::write(&Frozen {
-            release: RELEASE.to_owned(),
-            edition: self.edition.clone(),
-            earlier_editions: self.earlier_editions.clone(),
-            files: self.task_files(&[]),
-            book: self.chapters.clone(),
-        })
+        stored::write(
+            FORMAT_VERSION,
+            &Frozen {
+                release: RELEASE.to_owned(),
+                edition: self.edition.clone(),
+                earlier_editions: self.earlier_editions.clone(),
+                files: self.task_files(&[]),
+                book: self.chapters.clone(),
+                questions: Some(self.questions.iter().map(FrozenQuestion::of).collect()),
+                caps_unsolved: self.caps_unsolved,
+                students: if self.choices.is_empty() { Vec::new() } else { self.earlier_students.clone() },
+            },
+        )
+    }
+
+    /// Lets an exercise that isn't solved earn at most half of its points. That is for assignments that nobody has yet.
+    pub fn cap_unsolved(&mut self) {
+        self.caps_unsolved = true;
     }
 
     /// Returns the copy of the chapters that the exercises come from.
@@ -87,7 +141,20 @@ impl Assignment {
 
     /// Returns whether both assignments have the same tasks, apart from line endings.
     pub fn has_tasks_of(&self, other: &Self) -> bool {
-        self.tasks_digest == other.tasks_digest
+        self.name_of_tasks() == other.name_of_tasks()
+    }
+
+    /// Stored replays depend on `tasks_digest`, so that leaves out the written questions.
+    fn name_of_tasks(&self) -> String {
+        if self.questions.is_empty() {
+            return self.tasks_digest.clone();
+        }
+        digest::short(&[self.tasks_digest.as_bytes(), format!("{:?}", self.question_digests()).as_bytes()])
+    }
+
+    fn question_digests(&self) -> BTreeMap<String, String> {
+        let words = |text: &str| digest::short(&Vec::from_iter(text.split_whitespace().map(str::as_bytes)));
+        self.questions.iter().map(|question| (question.id.clone(), words(&question.text))).collect()
     }
 
     /// Returns whether the edition is named after these texts alone, as releases up to 0.2.0 named it.
@@ -98,20 +165,22 @@ impl Assignment {
     /// Names the edition after all of its tasks, unless `assignment.toml` names it.
     pub fn name_edition(&mut self) {
         if self.is_named_after_texts() {
-            self.edition.clone_from(&self.tasks_digest);
+            self.edition = self.name_of_tasks();
         }
     }
 
     /// Makes this the edition that follows `previous`, whose sheets stay valid.
     pub fn supersede(&mut self, previous: &Self) {
         self.earlier_editions.clone_from(&previous.earlier_editions);
+        self.earlier_students.clone_from(&previous.earlier_students);
+        self.caps_unsolved = previous.caps_unsolved;
         if self.has_tasks_of(previous) {
             self.edition.clone_from(&previous.edition);
             return;
         }
 
         self.name_edition();
-        let asked = previous.asked();
+        let asked = previous.asked().clone();
         if !previous.chapters.depends_on_release() {
             self.earlier_editions.entry(previous.texts_digest.clone()).or_insert_with(|| asked.clone());
         }
@@ -120,12 +189,31 @@ impl Assignment {
 
     /// Records the teacher's decision that the sheets of `edition` are graded like those of this edition.
     pub fn accept_edition(&mut self, edition: &str) {
-        self.earlier_editions.insert(edition.to_owned(), self.asked());
+        let checks = self.earlier_editions.get(edition).map(|earlier| earlier.checks.clone()).unwrap_or_default();
+        self.earlier_editions.insert(edition.to_owned(), Asked { checks, ..self.asked().clone() });
     }
 
     /// Returns whether `edition` is a name that some release gives to these tasks.
     pub fn is_called(&self, edition: &str) -> bool {
         [&self.edition, &self.texts_digest, &self.tasks_digest].iter().any(|name| *name == edition)
+            || self.name_of_tasks() == edition
+    }
+
+    /// Like [`is_called`](Self::is_called), but not for an edition that this one has replaced.
+    pub(crate) fn is_current(&self, edition: &str) -> bool {
+        self.edition == edition || (self.is_called(edition) && !self.earlier_editions.contains_key(edition))
+    }
+
+    /// Returns whether a sheet's edition is known to have had other checks for an exercise.
+    pub(crate) fn has_changed_checks(&self, stamp: &Stamp, exercise: &str) -> bool {
+        let earlier = stamp
+            .edition
+            .as_ref()
+            .filter(|name| **name != self.edition)
+            .and_then(|name| self.earlier_editions.get(name));
+        earlier
+            .and_then(|asked| asked.checks.get(exercise))
+            .is_some_and(|old| self.asked().checks.get(exercise) != Some(old))
     }
 
     /// Returns whether the sheets of `edition` are for these tasks, or for ones that they replaced.
@@ -168,12 +256,25 @@ impl Assignment {
             return self.exercises().collect();
         }
 
-        self.exercises().filter(|id| earlier.demands.get(*id) != now.demands.get(*id)).collect()
+        let exercises = self.exercises().filter(|id| earlier.demands.get(*id) != now.demands.get(*id));
+        let is_new = |id: &&str| {
+            earlier
+                .questions
+                .as_ref()
+                .zip(now.questions.as_ref())
+                .is_some_and(|(old, new)| old.get(*id) != new.get(*id))
+        };
+        exercises.chain(self.questions.iter().map(|question| question.id.as_str()).filter(is_new)).collect()
     }
 
-    fn asked(&self) -> Asked {
-        let seed = digest::short(&[self.id.as_bytes(), &self.secret]);
-        Asked { demands: self.demands(), choices: self.choices.clone(), seed }
+    fn asked(&self) -> &Asked {
+        self.asked.get_or_init(|| Asked {
+            demands: self.demands(),
+            choices: self.choices.clone(),
+            seed: digest::short(&[self.id.as_bytes(), &self.secret]),
+            checks: self.digests_of_checks(),
+            questions: Some(self.question_digests()),
+        })
     }
 
     pub(super) fn digest_tasks(&self) -> String {

@@ -35,7 +35,7 @@ mod stamp;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use jiff::Timestamp;
 use lab::{Check, Lab, Source, Step};
@@ -129,6 +129,12 @@ pub struct Assignment {
     /// A digest of everything that handing out freezes.
     pub(crate) tasks_digest: String,
     earlier_editions: BTreeMap<String, frozen::Asked>,
+    /// What this edition asks, once that has been needed.
+    asked: OnceLock<frozen::Asked>,
+    /// Whether an exercise that isn't solved earns at most half. Assignments that release 0.4.0 or an earlier one froze don't have this rule.
+    pub(crate) caps_unsolved: bool,
+    /// The students of earlier rosters, oldest first.
+    earlier_students: Vec<crate::Student>,
     /// The releases that may have handed it out, if that is in doubt.
     pub(crate) possible_releases: Vec<String>,
     /// The current text of `assignment.toml`.

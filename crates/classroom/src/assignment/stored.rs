@@ -10,8 +10,6 @@ use serde_json::Value;
 
 use crate::{digest, limits};
 
-const FORMAT_VERSION: u64 = 1;
-
 #[derive(Deserialize)]
 struct Version {
     format_version: u64,
@@ -24,15 +22,15 @@ struct Document {
     content: Value,
 }
 
-pub(super) fn write(content: &impl Serialize) -> String {
+pub(super) fn write(format_version: u64, content: &impl Serialize) -> String {
     // Serializing plain data with string keys can't fail.
     let content = serde_json::to_value(content).unwrap_or_default();
-    let document = Document { format_version: FORMAT_VERSION, checksum: checksum(&content), content };
+    let document = Document { format_version, checksum: checksum(&content), content };
     serde_json::to_string_pretty(&document).unwrap_or_default() + "\n"
 }
 
-/// Parses the file `path`. `remedy` says what to do if it is damaged.
-pub(super) fn read<T: DeserializeOwned>(path: &str, bytes: &[u8], remedy: &str) -> Result<T, Diagnostic> {
+/// Parses the file `path`, in any version up to `newest`. `remedy` says what to do if it is damaged.
+pub(super) fn read<T: DeserializeOwned>(path: &str, newest: u64, bytes: &[u8], remedy: &str) -> Result<T, Diagnostic> {
     let damaged =
         |why: &dyn core::fmt::Display| Diagnostic::new(path, 1, format!("the file is damaged ({why})"), remedy);
     if bytes.len() > limits::FROZEN_BYTES {
@@ -41,9 +39,9 @@ pub(super) fn read<T: DeserializeOwned>(path: &str, bytes: &[u8], remedy: &str) 
 
     let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     let Version { format_version } = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
-    if format_version > FORMAT_VERSION {
+    if format_version > newest {
         let found = format!("a newer swarmlab wrote this file (format version {format_version})");
-        return Err(Diagnostic::new(path, 1, found, format!("format version {FORMAT_VERSION}; upgrade swarmlab")));
+        return Err(Diagnostic::new(path, 1, found, format!("format version {newest}; upgrade swarmlab")));
     }
 
     let document: Document = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;

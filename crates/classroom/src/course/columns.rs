@@ -23,6 +23,13 @@ pub struct RosterFormat {
     pub(crate) columns: BTreeMap<&'static str, String>,
 }
 
+impl RosterFormat {
+    /// Returns the format of a table whose first column identifies the students, whatever its header.
+    pub fn by_first_column() -> Self {
+        Self { columns: [("id", "1".to_owned())].into(), ..Self::default() }
+    }
+}
+
 /// The recognized headers for each key in `[roster]`. If several match, the earliest wins. The order of the ids must not
 /// change, because a student's id determines their variant.
 const HEADERS: &[(&str, &str)] = &[

@@ -37,7 +37,7 @@ pub fn read_time(text: &str, due: Option<&Due>) -> Option<Timestamp> {
 }
 
 /// Parses a date that is followed by a time of day.
-fn local_time(text: &str) -> Option<DateTime> {
+pub(super) fn local_time(text: &str) -> Option<DateTime> {
     let words = words(&separate_digits(text));
     let is_number = |word: &&String| word.bytes().all(|byte| byte.is_ascii_digit());
     let numbers: Vec<i16> = words.iter().filter(is_number).map(|word| word.parse().ok()).collect::<Option<_>>()?;

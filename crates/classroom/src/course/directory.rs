@@ -141,6 +141,51 @@ impl Directory {
         self.keys.remove("");
     }
 
+    /// Recognizes the students of `earlier` rosters, oldest first, whose names or addresses have changed since. Their former ones
+    /// still refer to them, and one whose id is a name or an address keeps the id that they had. Returns the positions and former
+    /// addresses of those who were recognized only by their names.
+    pub(crate) fn remember(&mut self, earlier: &[Student]) -> Vec<(usize, String)> {
+        let mut by_name = Vec::new();
+        for former in earlier {
+            if self.ids.contains_key(&former.id.to_lowercase()) {
+                continue;
+            }
+
+            let students = &self.roster.students;
+            let has_address =
+                |at: &usize| !former.email.is_empty() && students[*at].email.eq_ignore_ascii_case(&former.email);
+            let others = || earlier.iter().filter(|other| other.id != former.id);
+            let is_newcomer = |at: &usize| {
+                !others().flat_map(|one| [&one.id, &one.email]).any(|key| key.eq_ignore_ascii_case(&students[*at].id))
+            };
+            let was_unique = || others().all(|other| other.name != former.name);
+            let same_address = lookup(&self.keys, &former.email).one().filter(has_address);
+            let same_name = || {
+                lookup(&self.names, &former.name).one().filter(|at| students[*at].name == former.name && was_unique())
+            };
+            let Some(at) = same_address.or_else(same_name).filter(is_newcomer) else { continue };
+
+            let student = &mut self.roster.students[at];
+            if [&student.email, &student.name].contains(&&student.id) {
+                let is_confirmed = earlier.iter().any(|one| one.id == former.id && one.email == student.email);
+                by_name.extend((!is_confirmed).then(|| (at, former.email.clone())));
+                student.id.clone_from(&former.id);
+                self.ids.insert(former.id.to_lowercase(), at);
+            }
+        }
+
+        for former in earlier {
+            let Some(&at) = self.ids.get(&former.id.to_lowercase()) else { continue };
+            // Somebody else may have that name or address by now.
+            let is_free =
+                |text: &String| self.find(text).one().map_or(self.find(text) == Match::Nobody, |other| other == at);
+            if self.roster.students[at] != *former && is_free(&former.name) && is_free(&former.email) {
+                self.index(at, former, &[]);
+            }
+        }
+        by_name
+    }
+
     /// Puts a student into a group, and out of any earlier one.
     pub(crate) fn join(&mut self, group: &str, student: usize) {
         if let Some(members) = self.group_of.insert(student, group.to_owned()).and_then(|old| self.groups.get_mut(&old))
@@ -175,8 +220,13 @@ impl Directory {
     /// Finds the student that a file or folder is named after.
     pub fn identify(&self, name: &str) -> Match {
         let Some(label) = Label::parse(name) else {
-            let stem = name.split('.').next().unwrap_or(name);
-            return self.find(name).or(|| self.find(stem)).or(|| self.search(name));
+            // The search leaves out short ids, as in `cy.v2.md`.
+            let start = name.split('.').next().unwrap_or(name);
+            return self
+                .find(name)
+                .or(|| self.find(crate::stem(name)))
+                .or(|| self.search(name))
+                .or(|| self.find(start));
         };
 
         // Try group names before the number, because in Moodle a group's number may also be a student's.

@@ -24,6 +24,8 @@ pub struct Gradebook {
     pub notes: Vec<Diagnostic>,
     /// The name of the file's encoding, if it had to be guessed.
     pub guessed_encoding: Option<&'static str>,
+    /// When the file was saved, if the caller knows.
+    pub made: Option<jiff::Timestamp>,
     /// Canvas's row with the maximum points of each column.
     pub(crate) points_possible: Vec<String>,
     columns: Columns,

@@ -4,6 +4,7 @@
 //! roster file --Gradebook::read--> Gradebook --Directory::new--> Directory --identify(file name)--> Match
 //! ```
 
+mod age;
 mod columns;
 mod dates;
 mod directory;

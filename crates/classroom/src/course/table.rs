@@ -98,6 +98,10 @@ fn delimited(file: &str, bytes: &[u8], format: &RosterFormat) -> Result<Vec<Tabl
     let legacy = || format.encoding.unwrap_or_else(|| *guessed.insert(guess_encoding(bytes)));
     let text = text::decode_with(file, bytes, limits::ROSTER_BYTES, legacy)?;
 
+    if let Some(at) = text.lines().position(|line| line.starts_with("<<<<<<<") || line.starts_with(">>>>>>>")) {
+        let expected = "a file without conflict markers; choose one side of the conflict, and delete the other";
+        return Err(Diagnostic::new(file, at + 1, "an unfinished merge", expected));
+    }
     let separator = csv::declared_separator(&text).unwrap_or_else(|| guess_separator(file, &text, format));
 
     // A short cell takes many times its size in memory, so they are counted before they are parsed.

@@ -8,7 +8,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::assignment::Assignment;
-use crate::report::Subject;
+use crate::report::published::Publication;
+use crate::report::{Subject, Topic};
 use crate::{Points, digest};
 
 /// What a person decided.
@@ -98,6 +99,55 @@ pub struct Decision {
     /// What the points that it gives replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) instead_of: Option<Score>,
+    /// Whom it's for. Version 1 of the format has neither this nor the fields below, and is for one student.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) scope: Option<Scope>,
+    /// The level of the rubric that gives the points.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) level: Option<Level>,
+    /// For a total, the points that people had given the answers, by exercise.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) basis: BTreeMap<String, Points>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Scope {
+    /// Everyone who handed in the work together.
+    Work,
+    Student,
+}
+
+/// The levels of a written question, each with its points and its comment.
+pub(super) type Rubric = [(Points, String)];
+
+/// A level of a rubric, as it was when it was chosen.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Level {
+    position: usize,
+    pub comment: String,
+}
+
+impl Level {
+    /// Returns the level that has these points, and with whose words the comment starts.
+    pub fn of(rubric: &Rubric, points: Points, comment: &str) -> Option<Self> {
+        let levels = rubric.iter().enumerate().filter(|(_, level)| level.0 == points);
+        let levels = levels.map(|(position, (_, words))| Self { position, comment: one_line(words) });
+        levels.filter(|level| comment.starts_with(&level.comment)).max_by_key(|level| level.comment.len())
+    }
+
+    /// Returns its points today. A level is known by its comment, or else by its position and the points that it `had`.
+    fn points(&self, rubric: &Rubric, had: Points) -> Option<Points> {
+        let named = rubric.iter().filter(|(_, words)| !words.is_empty() && one_line(words) == self.comment);
+        match Vec::from_iter(named)[..] {
+            [(points, _)] => Some(*points),
+            _ => rubric.get(self.position).map(|(points, _)| *points).filter(|points| *points == had),
+        }
+    }
+}
+
+pub(super) fn one_line(comment: &str) -> String {
+    comment.trim().replace(char::is_control, " ")
 }
 
 /// Calculated points, and their maximum.
@@ -115,8 +165,25 @@ impl Decision {
         self
     }
 
+    /// Returns the same decision, but only for the student whom it names, and not for their partners.
+    #[must_use]
+    pub fn for_student_alone(self) -> Self {
+        Self { scope: Some(Scope::Student), ..self }.with_id()
+    }
+
+    /// Returns the points that it gives today. They are those of its level, if the rubric still has that.
+    pub fn points_by(&self, rubric: &[(Points, String)]) -> Option<Points> {
+        let given = self.ruling.points()?;
+        Some(self.level.as_ref().and_then(|level| level.points(rubric, given)).unwrap_or(given))
+    }
+
     /// Says why its points may no longer be what its author meant, now that the same work scores `now`.
-    pub(super) fn why_overtaken(&self, now: Score, edition: &str) -> Option<String> {
+    pub(super) fn why_overtaken(&self, now: Score, rubric: &Rubric, edition: &str) -> Option<String> {
+        if let Some(level) = &self.level {
+            let is_gone = level.points(rubric, self.ruling.points()?).is_none();
+            return is_gone.then(|| format!("{self} for “{}”, but the rubric no longer has that level", level.comment));
+        }
+
         let before = self.instead_of?;
         if before.most != now.most {
             return Some(format!("{self} of {}, but the maximum is now {}", before.most, now.most));
@@ -146,26 +213,7 @@ impl fmt::Display for Decision {
     }
 }
 
-/// What the log says about one piece of work.
-pub(super) enum Outcome<'l> {
-    Undecided,
-    /// These decisions hold, and agree.
-    Decided(Vec<&'l Decision>),
-    /// Decisions disagree, as the text says.
-    Conflict(String),
-    /// Points were set, but something has changed since, as the text says.
-    Outdated(String),
-}
-
-impl Outcome<'_> {
-    /// Turns decisions into a question if the score has overtaken them.
-    pub fn given(self, now: Score, edition: &str) -> Self {
-        let Self::Decided(decisions) = &self else { return self };
-        decisions.iter().find_map(|decision| decision.why_overtaken(now, edition)).map_or(self, Self::Outdated)
-    }
-}
-
-/// All decisions about an assignment.
+/// All decisions about an assignment, and what its course system has been given.
 #[derive(Debug, Clone, Default)]
 pub struct Log {
     /// Oldest first.
@@ -173,6 +221,7 @@ pub struct Log {
     undone: BTreeSet<String>,
     /// The points that `assignment.toml` sets now.
     pub(super) adjustments: BTreeMap<Subject, Points>,
+    publications: Vec<Publication>,
 }
 
 impl Log {
@@ -203,6 +252,17 @@ impl Log {
         }
     }
 
+    /// Adds the record of a file to upload. Neither the order nor repetition matters.
+    pub fn add_publication(&mut self, publication: Publication) {
+        let at = self.publications.partition_point(|other| other.time <= publication.time);
+        self.publications.insert(at, publication);
+    }
+
+    /// Returns the records of the files to upload, oldest first.
+    pub fn publications(&self) -> &[Publication] {
+        &self.publications
+    }
+
     /// Iterates over all decisions, including those that no longer hold.
     pub fn all(&self) -> impl Iterator<Item = &Decision> {
         self.by_subject.values().flatten()
@@ -223,43 +283,27 @@ impl Log {
     /// Fails with the decisions that disagree.
     pub fn ruling_on(&self, subjects: impl Iterator<Item = Subject>) -> Result<Option<&Decision>, Vec<&Decision>> {
         let holding = holding(subjects.flat_map(|subject| self.live(&subject)).collect());
-        if agree(&holding) { Ok(holding.first().copied()) } else { Err(holding) }
+        let agree = holding.windows(2).all(|pair| pair[0].ruling == pair[1].ruling);
+        if agree { Ok(holding.first().copied()) } else { Err(holding) }
     }
 
     pub(super) fn subjects(&self) -> impl Iterator<Item = &Subject> {
         self.by_subject.keys()
     }
 
-    pub(super) fn live(&self, subject: &Subject) -> Vec<&Decision> {
-        self.by_subject.get(subject).into_iter().flatten().filter(|decision| self.is_live(decision)).collect()
+    pub(super) fn doubts_about<'l>(&'l self, student: &'l str) -> impl Iterator<Item = &'l Subject> {
+        let from_first = self.by_subject.range(Subject::doubt(student, Topic::File)..).map(|(subject, _)| subject);
+        from_first.take_while(move |subject| matches!(subject, Subject::Doubt(id, ..) if id == student))
     }
 
-    pub(super) fn outcome(&self, subject: &Subject, work: &str) -> Outcome<'_> {
-        let (about_it, others): (Vec<_>, Vec<_>) =
-            self.live(subject).into_iter().partition(|decision| decision.about.contains(work));
-
-        let decisions = holding(about_it);
-        if !agree(&decisions) {
-            return Outcome::Conflict(decisions.iter().map(ToString::to_string).collect::<Vec<_>>().join(", but "));
-        }
-        if !decisions.is_empty() {
-            return Outcome::Decided(decisions);
-        }
-
-        let outdated =
-            holding(others).into_iter().rfind(|one| one.ruling.points().is_some() && !one.seen.contains(work));
-        outdated
-            .map_or(Outcome::Undecided, |decision| Outcome::Outdated(format!("the work has changed since {decision}")))
+    pub(super) fn live(&self, subject: &Subject) -> Vec<&Decision> {
+        self.by_subject.get(subject).into_iter().flatten().filter(|decision| self.is_live(decision)).collect()
     }
 }
 
 /// Returns the decisions that none of the others replaces.
-fn holding(mut decisions: Vec<&Decision>) -> Vec<&Decision> {
+pub(super) fn holding(mut decisions: Vec<&Decision>) -> Vec<&Decision> {
     let replaced: BTreeSet<&String> = decisions.iter().flat_map(|decision| &decision.replaces).collect();
     decisions.retain(|decision| !replaced.contains(&decision.id));
     decisions
-}
-
-fn agree(decisions: &[&Decision]) -> bool {
-    decisions.windows(2).all(|pair| pair[0].ruling == pair[1].ruling)
 }

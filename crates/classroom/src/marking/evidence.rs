@@ -3,17 +3,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
+use lab::Status;
 
-use super::decision::{Decision, Log, Ruling, Score, Signature};
-use crate::alike::Alike;
+use super::decision::Score;
+use super::doubts::doubtful_failures;
+use crate::alike::{self, Alike};
 use crate::assignment::{Assignment, Edition};
 use crate::course::Gradebook;
-use crate::grade::Grade;
-use crate::report::questions::doubtful_failures;
-use crate::report::results::independent_submissions;
-use crate::report::{Previous, Results, Subject};
+use crate::grade::{ExerciseGrade, Grade};
+use crate::report::{Previous, Subject};
+use crate::sheet::facts::{self, Facts};
 use crate::sheet::prose::Wording;
-use crate::sheet::{self, Typed, facts};
+use crate::sheet::{self, Typed};
 use crate::submission::Intake;
 use crate::{Roster, digest};
 
@@ -36,6 +37,8 @@ pub(super) struct Attempt {
     pub grade: Grade,
     /// Why a replay doesn't establish the points, by exercise.
     pub doubts: BTreeMap<String, String>,
+    /// A digest of what was typed for each exercise, without what the student's lab recorded about it.
+    typed: BTreeMap<String, String>,
 }
 
 /// Everything but the decisions that marks depend on. It takes long to gather, and marks are quickly derived from it.
@@ -58,11 +61,14 @@ pub struct Evidence {
     pub(super) roster: Roster,
     pub(super) attempts: BTreeMap<String, Vec<Attempt>>,
     pub(super) alike: Vec<Alike>,
+    pub(super) matches: Vec<alike::Match>,
     pub(super) messages: BTreeMap<String, String>,
     /// The positions of each student's submissions in the intake.
     by_student: BTreeMap<String, Vec<usize>>,
     /// The digests of each submission's answers, by exercise or question.
     answers: Vec<BTreeMap<String, String>>,
+    /// The most checks that each typed answer has passed.
+    best: BTreeMap<String, usize>,
 }
 
 impl Evidence {
@@ -83,7 +89,9 @@ impl Evidence {
             edition: edition.clone(),
             roster: roster.clone(),
             attempts: BTreeMap::new(),
-            alike: crate::alike::among(assignment, edition, independent_submissions(&intake)),
+            alike: alike::in_class(assignment, edition, &intake),
+            matches: alike::matches(assignment, edition, &intake),
+            best: BTreeMap::new(),
             messages: messages(assignment, edition, &intake),
             answers: (0..intake.submissions.len()).map(|index| answer_digests(&intake, index)).collect(),
             by_student,
@@ -104,7 +112,52 @@ impl Evidence {
         for question in grade.exercises.iter_mut().skip(self.edition.exercises.len()) {
             question.answered = !self.written(index, &question.id).is_empty();
         }
-        self.attempts.entry(grade.student.id.clone()).or_default().push(Attempt { grade, doubts });
+
+        let typed = self.typed_digests(index);
+        for (exercise, digest) in grade.exercises.iter().filter_map(|one| Some((one, typed.get(&one.id)?))) {
+            let best = self.best.entry(digest.clone()).or_default();
+            *best = passed_checks(exercise).max(*best);
+        }
+        self.attempts.entry(grade.student.id.clone()).or_default().push(Attempt { grade, doubts, typed });
+    }
+
+    fn typed_digests(&self, index: usize) -> BTreeMap<String, String> {
+        let origin = &self.intake.origins[index];
+        let values = self.assignment.values(&origin.variant);
+        let answers = self.intake.submissions[index].sheet.iter().flat_map(|sheet| &sheet.answers);
+
+        let mut digests = BTreeMap::new();
+        for (id, commands) in answers.filter(|(_, commands)| !commands.is_empty()) {
+            let typed = commands.iter().map(|one| format!("{}$ {}\n{:?}", one.node, one.line, Facts::of(one).input));
+            let parts =
+                Vec::from_iter(typed.chain([id, &origin.attachments].into_iter().chain(values.values()).cloned()));
+            digests.insert(id.clone(), digest_of(parts.iter().map(String::as_str)));
+        }
+        digests
+    }
+
+    /// Says why a replay doesn't establish an answer's points. Equal answers must get equal marks.
+    pub(super) fn doubt_about(&self, attempt: &Attempt, exercise: &ExerciseGrade) -> Option<String> {
+        let best = attempt.typed.get(&exercise.id).and_then(|digest| self.best.get(digest));
+        let luckier = best.filter(|most| **most > passed_checks(exercise));
+        attempt.doubts.get(&exercise.id).cloned().or_else(|| {
+            let most = luckier?;
+            Some(format!(
+                "the same commands passed {most} of the checks in another replay, so the result depends on chance"
+            ))
+        })
+    }
+
+    /// Returns whether the teacher has changed an exercise's checks since a submission's handout was made.
+    pub fn has_other_checks(&self, index: usize, exercise: &str) -> bool {
+        self.assignment.has_changed_checks(&self.intake.origins[index].stamp, exercise)
+    }
+
+    /// Returns the students who have handed in work together with this one.
+    pub(super) fn partners(&self, student: &str) -> BTreeSet<&str> {
+        let files = self.submissions_of(student).iter().map(|at| &self.intake.files[self.intake.origins[*at].file]);
+        let groups = files.map(|file| &file.students).filter(|group| group.iter().any(|member| member == student));
+        groups.flatten().map(String::as_str).filter(|member| *member != student).collect()
     }
 
     /// Returns the positions of a student's submissions in the intake.
@@ -143,36 +196,6 @@ impl Evidence {
         ))
     }
 
-    /// Returns a value that changes when the work or the decisions that `subject` refers to do.
-    pub fn state_of(&self, log: &Log, results: &Results, subject: &Subject) -> String {
-        let about = self.current(results, subject);
-        digest_of(self.decisions_on(log, subject).iter().map(|decision| decision.id.as_str()).chain([about.as_str()]))
-    }
-
-    /// Returns a decision about the work that `results` show. It overrules what `log` says about that work.
-    pub fn decide(
-        &self,
-        log: &Log,
-        results: &Results,
-        subject: Subject,
-        ruling: Ruling,
-        comment: &str,
-        signature: Signature,
-    ) -> Decision {
-        let about = [self.current(results, &subject)].into();
-        let comment = comment.trim().replace(char::is_control, " ");
-        let grade = subject.student().and_then(|student| results.class.of(student));
-        let instead_of = ruling.points().and(grade).map(|grade| self.score(grade, &subject));
-        let mut decision =
-            Decision { about, comment, instead_of, ..self.on_all_attempts(log, subject, ruling, signature) };
-
-        // Another attempt must not undo a deduction unnoticed.
-        if instead_of.is_some_and(|calculated| decision.ruling.points() < Some(calculated.points)) {
-            decision.seen.clone_from(&decision.about);
-        }
-        decision.with_id()
-    }
-
     /// Returns the calculated score of an answer or the total, in the attempt that `grade` is for.
     pub(super) fn score(&self, grade: &Grade, subject: &Subject) -> Score {
         let mut attempts = self.attempts.get(&grade.student.id).into_iter().flatten().map(|attempt| &attempt.grade);
@@ -181,80 +204,6 @@ impl Evidence {
 
         let points = calculated.and_then(|grade| at.map_or(grade.points, |at| grade.exercises[at].points));
         Score { points: points.unwrap_or_default(), most: at.map_or(grade.most, |at| grade.exercises[at].most) }
-    }
-
-    /// Returns a decision for each new `[[adjustment]]`, which ties it to the work that the student has handed in so far.
-    pub fn bind_adjustments(&self, log: &Log, signature: &Signature) -> Vec<Decision> {
-        let mut decisions = Vec::new();
-        for (subject, points) in &log.adjustments {
-            let ruling = Ruling::Adjustment(*points);
-            let is_new = log.live(subject).iter().all(|decision| decision.ruling != ruling);
-            if is_new && subject.student().is_some_and(|student| self.knows(student)) {
-                let mut decision = self.on_all_attempts(log, subject.clone(), ruling, signature.clone());
-                if self.has_changed_since_upgrade(subject) {
-                    decision.about.clear();
-                    decision.seen.clear();
-                }
-                decisions.push(decision.with_id());
-            }
-        }
-        decisions
-    }
-
-    /// Returns whether a release without a gradebook graded other commands than any that the student has now.
-    fn has_changed_since_upgrade(&self, subject: &Subject) -> bool {
-        let student = subject.student().unwrap_or_default();
-        let sheets: Vec<_> =
-            self.submissions_of(student).iter().filter_map(|at| self.intake.submissions[*at].sheet.as_ref()).collect();
-
-        let mut graded = self.previous.commands_before_upgrade(student);
-        graded.retain(|(exercise, _)| !matches!(subject, Subject::Answer(_, id) if id != exercise));
-        let is_graded = |sheet: &&sheet::Sheet| {
-            graded
-                .iter()
-                .all(|(id, lines)| sheet.answers.get(*id).into_iter().flatten().map(|command| &command.line).eq(lines))
-        };
-        !sheets.is_empty() && !sheets.iter().any(is_graded)
-    }
-
-    fn knows(&self, student: &str) -> bool {
-        self.by_student.contains_key(student) || self.roster.students.iter().any(|other| other.id == student)
-    }
-
-    fn on_all_attempts(&self, log: &Log, subject: Subject, ruling: Ruling, signature: Signature) -> Decision {
-        let own = self.submissions_of(subject.student().unwrap_or_default());
-        let mut seen: BTreeSet<String> = own.iter().map(|at| self.digest(&subject, Some(*at))).collect();
-        if seen.is_empty() {
-            seen.insert(self.digest(&subject, None));
-        }
-
-        let replaces = self.decisions_on(log, &subject).iter().map(|decision| decision.id.clone()).collect();
-        Decision {
-            id: String::new(),
-            signature,
-            subject,
-            ruling,
-            comment: String::new(),
-            about: seen.clone(),
-            seen,
-            replaces,
-            instead_of: None,
-        }
-    }
-
-    /// Returns the live decisions about a subject, including those about other copies of a file.
-    fn decisions_on<'l>(&self, log: &'l Log, subject: &Subject) -> Vec<&'l Decision> {
-        let (id, of_copy): (_, fn(String) -> Subject) = match subject {
-            Subject::File(id) => (id, Subject::File),
-            Subject::Time(id) => (id, Subject::Time),
-            _ => return log.live(subject),
-        };
-        let copies = self.arrivals.iter().filter(|arrival| arrival.id == *id).flat_map(|arrival| &arrival.copies);
-        copies.flat_map(|copy| log.live(&of_copy(copy.clone()))).collect()
-    }
-
-    fn current(&self, results: &Results, subject: &Subject) -> String {
-        self.digest(subject, subject.student().and_then(|student| self.graded(results.class.of(student)?)))
     }
 
     /// Returns the digest of what a decision about `subject` depends on, if the submission at `index` is the graded one.
@@ -287,7 +236,11 @@ fn answer_digests(intake: &Intake, index: usize) -> BTreeMap<String, String> {
     digests
 }
 
-fn digest_of<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
+fn passed_checks(exercise: &ExerciseGrade) -> usize {
+    exercise.checks.iter().filter(|check| check.report.status == Status::Pass).count()
+}
+
+pub(super) fn digest_of<'a>(parts: impl IntoIterator<Item = &'a str>) -> String {
     let mut digest = digest::hex(&parts.into_iter().map(str::as_bytes).collect::<Vec<_>>());
     digest.truncate(32);
     digest
@@ -302,7 +255,7 @@ fn messages(assignment: &Assignment, edition: &Edition, intake: &Intake) -> BTre
     for (submission, origin) in intake.submissions.iter().zip(&intake.origins).filter(|(_, origin)| origin.is_own) {
         let stamp = &origin.stamp;
         let is_current =
-            stamp.handed_out_by.is_none() && stamp.edition.as_ref().is_none_or(|name| assignment.is_called(name));
+            stamp.handed_out_by.is_none() && stamp.edition.as_ref().is_none_or(|name| assignment.is_current(name));
         let message = origin.prose.message(&assignment.questions, is_current.then_some(&wording));
         if !message.is_empty() {
             let own = messages.entry(submission.student.id.clone()).or_default();

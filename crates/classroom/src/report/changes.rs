@@ -89,7 +89,7 @@ fn cause(old: &ExerciseGrade, new: &ExerciseGrade) -> &'static str {
     } else if differ_by(&old.checks, &new.checks, |check| check.report.status) {
         " (the checks gave another result)"
     } else {
-        " (an adjustment or the cost of hints changed)"
+        " (a decision, the rubric or the cost of hints changed)"
     }
 }
 

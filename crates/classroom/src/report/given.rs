@@ -35,6 +35,11 @@ struct PreviousCommand {
 }
 
 impl Previous {
+    /// Returns the students.
+    pub fn students(&self) -> Vec<Student> {
+        self.grades.iter().map(|grade| grade.student.clone()).collect()
+    }
+
     /// Returns the ids of the students who had handed something in.
     pub fn submitters(&self) -> Vec<String> {
         let with_work = self.grades.iter().filter(|grade| !grade.submission.is_empty());
@@ -48,23 +53,43 @@ impl Previous {
         answers.map(|answer| (&*answer.id, answer.commands.iter().map(|ran| &*ran.command).collect())).collect()
     }
 
-    pub(crate) fn given(&self) -> BTreeMap<String, Given> {
+    /// Returns all that was written for each student. Releases up to 0.4.0 recorded that only in their results.
+    pub(crate) fn given(&self, publications: &[Publication]) -> BTreeMap<String, Given> {
         let points = self.grades.iter().map(|grade| (&grade.student, grade.points));
-        self.given.clone().unwrap_or_else(|| unrecorded(points))
+        let mut given = self.given.clone().unwrap_or_else(|| unrecorded(points));
+        for (id, written) in publications.iter().flat_map(|publication| &publication.students) {
+            given.entry(id.clone()).or_default().add(written);
+        }
+        given
     }
 }
 
 /// Returns the record for the results of a release that kept none.
-pub(super) fn unrecorded<'a>(points: impl Iterator<Item = (&'a Student, Option<Points>)>) -> BTreeMap<String, Given> {
+pub(crate) fn unrecorded<'a>(points: impl Iterator<Item = (&'a Student, Option<Points>)>) -> BTreeMap<String, Given> {
     points.map(|(student, unscaled)| (student.id.clone(), Given { unscaled, ..Given::default() })).collect()
 }
 
-/// What was written for one student, in this run and all earlier ones.
+/// What a file to upload had that the earlier ones didn't. Any of those files may have been uploaded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publication {
+    /// When the file was written, in RFC 3339 format of fixed width.
+    pub time: String,
+    /// Who wrote it.
+    pub author: String,
+    /// Its name, such as `moodle.csv`.
+    pub file: String,
+    pub(super) students: BTreeMap<String, Given>,
+}
+
+/// What was written for one student, in one file or in several.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Given {
     /// The grades, on the course system's scale.
     pub grades: BTreeSet<Points>,
+    /// Whether the student was excused.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub excused: bool,
     /// The points in the results of a release that kept no such record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unscaled: Option<Points>,
@@ -73,9 +98,15 @@ pub(crate) struct Given {
 }
 
 impl Given {
-    /// Returns the comment that replaces `current`: what a person wrote, followed by `report`.
-    pub fn comment(&mut self, current: &str, report: &str) -> String {
-        let personal = self.comments.get(&fingerprint(current)).map_or(current, String::as_str).to_owned();
+    pub fn add(&mut self, other: &Self) {
+        self.grades.extend(&other.grades);
+        self.excused |= other.excused;
+        self.comments.extend(other.comments.clone());
+    }
+
+    /// Returns the comment that replaces `current`, and records it: what a person wrote, followed by `report`.
+    pub fn comment(&mut self, earlier: &Self, current: &str, report: &str) -> String {
+        let personal = earlier.comments.get(&fingerprint(current)).map_or(current, String::as_str).to_owned();
         if letters(&personal).contains(&letters(report)) {
             return personal;
         }

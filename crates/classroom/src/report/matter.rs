@@ -1,7 +1,6 @@
 //! What needs a person: the items of the teacher's queue.
 
 use core::fmt;
-use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
@@ -113,31 +112,65 @@ impl Matter {
     }
 }
 
-/// The open matters, and the doubts that the teacher has dismissed.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Matters {
-    pub open: Vec<Matter>,
-    pub settled: BTreeSet<Subject>,
-    /// Those that were settled in favour of the calculated points.
-    pub accepted: BTreeSet<Subject>,
+/// Stands for the students' ids in a [`Concern`]'s sentence. Those with the same sentence are listed together.
+pub(crate) const STUDENTS: &str = "\0";
+
+/// A matter, with all that follows from it. The queue, the questions, the warnings and the withheld grades come from one list of these.
+#[derive(Debug, Clone)]
+pub(crate) struct Concern {
+    pub matter: Matter,
+    pub urgency: Urgency,
+    /// What `grade` prints, if anything.
+    pub sentence: Option<String>,
+    /// Whether the student's grade and report stay out of the files to upload.
+    pub withholds: bool,
+    /// What the student's report says meanwhile.
+    pub remark: Option<String>,
 }
 
-impl Matters {
-    /// Adds a matter. Returns `false` instead if it's settled.
-    pub fn raise(&mut self, subject: Subject, topic: Topic, why: impl Into<String>) -> bool {
-        let is_open = !self.settled.contains(&subject);
-        if is_open {
-            self.open.push(Matter { subject, topic, why: why.into().replace(char::is_control, " ") });
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Urgency {
+    /// It's in the queue, and its sentence is a question.
+    Decision,
+    /// There is nothing to decide.
+    Warning,
+    /// It comes up once the work has its student.
+    Later,
+}
+
+impl Concern {
+    pub fn new(subject: Subject, topic: Topic, why: impl Into<String>) -> Self {
+        let matter = Matter { subject, topic, why: why.into().replace(char::is_control, " ") };
+        Self { matter, urgency: Urgency::Decision, sentence: None, withholds: false, remark: None }
+    }
+
+    /// Creates a concern about a student's work as a whole.
+    pub fn doubt(student: &str, topic: Topic, why: impl Into<String>) -> Self {
+        Self::new(Subject::doubt(student, topic), topic, why)
+    }
+
+    pub fn warning(subject: Subject, sentence: impl Into<String>) -> Self {
+        Self { urgency: Urgency::Warning, ..Self::new(subject, Topic::Settings, "").asking(sentence) }
+    }
+
+    pub fn asking(self, sentence: impl Into<String>) -> Self {
+        Self { sentence: Some(sentence.into()), ..self }
+    }
+
+    pub fn withholding(self, withholds: bool) -> Self {
+        Self { withholds, ..self }
+    }
+
+    /// Withholds the grade, and tells the student why.
+    pub fn provisional(self, remark: impl Into<String>) -> Self {
+        Self { remark: Some(remark.into()), ..self.withholding(true) }
+    }
+
+    /// Returns the name that stands for it in its sentence.
+    pub fn name(&self) -> &str {
+        match &self.matter.subject {
+            Subject::Setting(name) => name,
+            subject => subject.student().unwrap_or_default(),
         }
-        is_open
-    }
-
-    /// Like [`raise`](Self::raise), for a student's work as a whole.
-    pub fn doubt(&mut self, student: &str, topic: Topic, why: impl Into<String>) -> bool {
-        self.raise(Subject::doubt(student, topic), topic, why)
-    }
-
-    pub fn is_settled(&self, student: &str, topic: Topic) -> bool {
-        self.settled.contains(&Subject::doubt(student, topic))
     }
 }

@@ -4,14 +4,13 @@
 //! same grades always produce the same bytes.
 
 pub mod changes;
-mod given;
+pub(crate) mod given;
 pub mod html;
 pub mod markdown;
 pub(crate) mod matter;
 pub mod mistakes;
-pub(crate) mod questions;
+pub mod published;
 pub(crate) mod results;
-mod stamps;
 pub mod student;
 pub mod systems;
 pub mod table;
@@ -32,8 +31,8 @@ use crate::{Points, Roster, Student};
 
 pub use given::Previous;
 pub use matter::{Matter, Subject, Topic};
-pub use questions::Decisions;
 pub use results::Results;
+pub use upload::Decisions;
 
 /// The version of the JSON format. Within one version, keys may be added but never removed, renamed or redefined.
 pub const FORMAT_VERSION: u32 = 1;

@@ -1,18 +1,15 @@
-//! The complete outcome of grading: the grades after the teacher's adjustments, and an account of how they came about.
+//! The outcome of grading, as the reports and `grades.json` have it. [`marking`](crate::marking) derives it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab::Status;
 use serde::{Deserialize, Serialize};
 
 use super::ClassGrades;
-use super::given::{Given, unrecorded};
-use super::matter::{Matter, Matters, Subject, Topic};
-use crate::assignment::{Adjustment, Assignment, Edition};
-use crate::course::Label;
-use crate::grade::{Grade, Standing};
-use crate::submission::{FileRecord, Intake, Submission};
-use crate::{Points, Roster, Student};
+use super::given::Given;
+use super::matter::{Concern, Matter, STUDENTS, Subject, Urgency};
+use crate::Student;
+use crate::grade::Grade;
+use crate::submission::FileRecord;
 
 /// The content of `grades.json`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -39,153 +36,82 @@ pub struct Results {
     /// What each student wrote to the teacher.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub messages: BTreeMap<String, String>,
-    #[serde(skip)]
-    pub(crate) matters: Matters,
-    /// The students for whom a person has replaced calculated points.
-    #[serde(skip)]
-    adjusted: BTreeSet<String>,
+    /// The answers that have the same words as the book's solution, or as each other.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub matches: Vec<crate::alike::Match>,
     /// What the files to upload have held for each student. `None` if no record was kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) given: Option<BTreeMap<String, Given>>,
-    /// The students whose grades and reports aren't uploaded.
-    #[serde(skip)]
-    pub(crate) withheld: BTreeSet<String>,
     /// What became of each submitted file.
     #[serde(default)]
     pub files: Vec<FileRecord>,
-    /// Whose variant each student's graded sheet answers.
     #[serde(skip)]
-    variants: BTreeMap<String, String>,
-    /// The students whose graded sheet was handed in by another member of their group.
+    matters: Vec<Matter>,
     #[serde(skip)]
-    shared: BTreeSet<String>,
+    pub(crate) treatments: BTreeMap<String, Treatment>,
+}
+
+/// What the reports need to know about a student's mark, besides what JSON has.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Treatment {
+    /// Whose variant the graded sheet answers.
+    pub variant: Option<String>,
+    /// Whether another member of the group handed it in.
+    pub is_partners: bool,
+    /// Whether a person has replaced calculated points.
+    pub is_adjusted: bool,
+    pub is_withheld: bool,
+    /// The doubts that were settled in favour of the calculated points.
+    pub accepted: BTreeSet<Subject>,
 }
 
 impl Results {
-    /// Selects each student's grade from `graded`, the grades of the attempts that count, and applies the adjustments.
-    pub fn new(
-        assignment: &Assignment,
-        edition: &Edition,
-        roster: &Roster,
-        intake: &Intake,
-        graded: Vec<Grade>,
-    ) -> Self {
-        let class = ClassGrades::new(assignment, edition, roster, &intake.submissions, graded);
-        let mut results = Self::of_class(assignment, intake, class, Matters::default());
-        results.class.alike = crate::alike::among(assignment, edition, independent_submissions(intake));
-        results
-    }
-
-    pub(crate) fn of_class(assignment: &Assignment, intake: &Intake, class: ClassGrades, matters: Matters) -> Self {
-        let mut results = Self {
+    /// Creates results in which nothing needs a person.
+    pub(crate) fn of_class(class: ClassGrades, files: Vec<FileRecord>) -> Self {
+        Self {
             class,
-            matters,
-            undecided: None,
-            excused: BTreeSet::new(),
-            messages: BTreeMap::new(),
-            adjusted: BTreeSet::new(),
+            files,
             remarks: BTreeMap::new(),
             warnings: Vec::new(),
             questions: Vec::new(),
+            undecided: None,
+            excused: BTreeSet::new(),
+            messages: BTreeMap::new(),
+            matches: Vec::new(),
             given: None,
-            withheld: BTreeSet::new(),
-            files: intake.files.clone(),
-            variants: BTreeMap::new(),
-            shared: BTreeSet::new(),
-        };
-
-        results.note_extensions(assignment);
-        results.note_origins(intake);
-        results.apply_adjustments(assignment);
-        results.warnings.extend(unknown_times(assignment, &results.class));
-        results
-    }
-
-    fn note_extensions(&mut self, assignment: &Assignment) {
-        for grade in &self.class.grades {
-            if let Some(due) = assignment.exceptions.extension_of(&grade.student.id) {
-                let remark = format!("The deadline was extended to {}.", due.shown());
-                self.remarks.entry(grade.student.id.clone()).or_default().push(remark);
-            }
+            matters: Vec::new(),
+            treatments: BTreeMap::new(),
         }
     }
 
-    /// Records who worked on each graded sheet, who handed it in, and whose variant it answers.
-    fn note_origins(&mut self, intake: &Intake) {
-        let attempts = intake.submissions.iter().map(|one| (&one.student.id, one.attempt));
-        let origins: BTreeMap<_, _> = attempts.zip(&intake.origins).collect();
+    /// Adds concerns. Nothing else adds to the queue and the questions, or withholds a grade for them.
+    pub(crate) fn raise(&mut self, concerns: &[Concern]) {
+        // One decision settles everything about a subject, so the queue lists it once.
+        let mut listed = BTreeSet::from_iter(self.matters.iter().map(|matter| matter.subject.clone()));
+        let to_decide = concerns.iter().filter(|concern| concern.urgency == Urgency::Decision);
+        self.matters.extend(to_decide.map(|one| one.matter.clone()).filter(|one| listed.insert(one.subject.clone())));
+        self.matters.sort_by_key(|matter| matter.topic);
 
-        for grade in self.class.grades.iter().filter(|grade| grade.attempt > 0) {
-            let id = &grade.student.id;
-            let Some(origin) = origins.get(&(id, grade.attempt)) else { continue };
+        self.questions.extend(sentences(concerns, Urgency::Decision));
+        self.warnings.extend(sentences(concerns, Urgency::Warning));
 
-            let group = &intake.files[origin.file].students;
-            if group.len() > 1 && group.contains(id) {
-                let names = if intake.hides_names { String::new() } else { format!(" by {}", group.join(", ")) };
-                self.remarks.entry(id.clone()).or_default().push(format!("Group work{names}."));
-            }
-            self.variants.insert(id.clone(), origin.variant.clone());
-            if !origin.is_own {
-                self.shared.insert(id.clone());
-            }
-        }
-    }
-
-    /// Applies the teacher's adjustments, and reports those that may not have the intended effect.
-    fn apply_adjustments(&mut self, assignment: &Assignment) {
-        let mut adjustments: BTreeMap<&str, Vec<&Adjustment>> = BTreeMap::new();
-        for adjustment in &assignment.exceptions.adjustments {
-            adjustments.entry(adjustment.student()).or_default().push(adjustment);
-        }
-
-        for grade in &mut self.class.grades {
-            let id = grade.student.id.clone();
-            let own = adjustments.remove(id.as_str()).unwrap_or_default();
-            let sets_points = own.iter().any(|one| one.points.is_some() && !is_for_question(assignment, one));
-            if sets_points {
-                self.adjusted.insert(id.clone());
-            }
-            for remark in adjust(assignment, grade, own) {
-                self.remarks.entry(id.clone()).or_default().push(remark);
-            }
-
-            if sets_points
-                && let Some(late) = &grade.late
-                && (late.closed || late.percent == 100)
-                && self.matters.doubt(&id, Topic::Closed, "the late rule leaves nothing of the points that were set")
-            {
-                self.questions.push(format!(
-                    "the adjustment for `{id}` loses {}% to [late], because the work is {} late. Set the total instead, by \
-                     leaving out `exercise`, or list the student under [extensions]",
-                    late.percent,
-                    late.shown()
-                ));
-                self.withheld.insert(id.clone());
-            }
-
-            if grade.points > Some(grade.most) || grade.exercises.iter().any(|one| one.points > Some(one.most)) {
-                self.warnings.push(format!(
-                    "an adjustment gives `{id}` more than the maximum; the file to upload may leave out the extra points"
-                ));
-            }
-        }
-
-        for id in adjustments.keys() {
-            let why = format!("the adjustment for `{id}` has no effect, because there is no such student");
-            if self.matters.raise(Subject::Setting((*id).to_owned()), Topic::Settings, &why) {
-                self.questions.push(format!("{why}. Correct it in assignment.toml"));
+        for concern in concerns {
+            let Some(student) = concern.matter.subject.student() else { continue };
+            self.treatments.entry(student.to_owned()).or_default().is_withheld |= concern.withholds;
+            if let Some(remark) = concern.remark.as_ref().filter(|remark| !self.remarks_of(student).contains(remark)) {
+                self.remarks.entry(student.to_owned()).or_default().push(remark.clone());
             }
         }
     }
 
     /// Returns what needs a person. Results that were read from JSON have only the [`questions`](Self::questions).
     pub fn matters(&self) -> &[Matter] {
-        &self.matters.open
+        &self.matters
     }
 
     /// Returns whether a person has replaced any of a student's calculated points.
     pub fn is_adjusted(&self, student: &str) -> bool {
-        self.adjusted.contains(student)
+        self.treatments.get(student).is_some_and(|one| one.is_adjusted)
     }
 
     /// Returns whether every file that may be someone's work was matched to its students.
@@ -195,14 +121,12 @@ impl Results {
 
     /// Returns whether a student's grade and report are left out of the files to upload.
     pub fn is_withheld(&self, student: &str) -> bool {
-        self.withheld.contains(student)
+        self.treatments.get(student).is_some_and(|one| one.is_withheld)
     }
 
-    /// Takes over the previous run's record of the grades that swarmlab has given.
-    pub fn remember(&mut self, before: Option<&Self>) {
-        let grades = before.into_iter().flat_map(|before| &before.class.grades);
-        let points = grades.map(|grade| (&grade.student, grade.points));
-        self.given = Some(before.and_then(|before| before.given.clone()).unwrap_or_else(|| unrecorded(points)));
+    /// Returns a grade's points, unless they may still change.
+    pub fn final_points(&self, grade: &Grade) -> Option<crate::Points> {
+        grade.points.filter(|_| !self.undecided.as_ref().is_some_and(|open| open.contains(&grade.student.id)))
     }
 
     /// Returns the remarks for one student.
@@ -212,12 +136,12 @@ impl Results {
 
     /// Returns the id of the student whose variant this student's grade is for.
     pub fn variant_of<'a>(&'a self, student: &'a str) -> &'a str {
-        self.variants.get(student).map_or(student, String::as_str)
+        self.treatments.get(student).and_then(|one| one.variant.as_deref()).unwrap_or(student)
     }
 
     /// Returns whether the student handed in the graded sheet, rather than another member of their group.
     pub fn is_own(&self, student: &str) -> bool {
-        !self.shared.contains(student)
+        !self.treatments.get(student).is_some_and(|one| one.is_partners)
     }
 
     /// Serializes the results as pretty-printed JSON.
@@ -258,110 +182,21 @@ impl Results {
     }
 }
 
-/// Returns the submissions to compare for similarity. A group has only one, because its members are meant to hand in
-/// the same work.
-pub(crate) fn independent_submissions(intake: &Intake) -> Vec<&Submission> {
-    let mut groups = BTreeSet::new();
-    let mut independent = Vec::new();
-    for (submission, origin) in intake.submissions.iter().zip(&intake.origins) {
-        let students = &intake.files[origin.file].students;
-        if origin.is_own && (students.len() < 2 || groups.insert(BTreeSet::from_iter(students))) {
-            independent.push(submission);
+/// Returns each distinct sentence once, with the students whom it concerns.
+fn sentences(concerns: &[Concern], urgency: Urgency) -> Vec<String> {
+    let mut order = Vec::new();
+    let mut students: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for concern in concerns.iter().filter(|concern| concern.urgency == urgency) {
+        let Some(sentence) = &concern.sentence else { continue };
+        let named = students.entry(sentence).or_default();
+        if named.is_empty() {
+            order.push(sentence.as_str());
+        }
+        if named.last() != Some(&concern.name()) {
+            named.push(concern.name());
         }
     }
-    independent
-}
-
-fn is_for_question(assignment: &Assignment, adjustment: &Adjustment) -> bool {
-    adjustment.exercise.as_ref().is_some_and(|id| assignment.question(id).is_some())
-}
-
-/// Applies a student's adjustments, those of the total last. Returns a remark for each.
-pub(crate) fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adjustment>) -> Vec<String> {
-    adjustments.sort_by_key(|adjustment| adjustment.exercise.is_none());
-    let instead_of =
-        |points: Option<Points>| points.map(|points| format!(" (instead of {points})")).unwrap_or_default();
-
-    let mut remarks = Vec::new();
-    for adjustment in adjustments {
-        let exercise = grade.exercises.iter_mut().find(|exercise| Some(&exercise.id) == adjustment.exercise.as_ref());
-        let on_exercise = exercise.as_ref().map(|exercise| format!(" on “{}”", exercise.title)).unwrap_or_default();
-
-        match (adjustment.points, exercise) {
-            (None, _) => {}
-            (Some(points), Some(exercise)) => {
-                if !is_for_question(assignment, adjustment) {
-                    let before = instead_of(exercise.points);
-                    remarks.push(format!("The teacher set the points for “{}” to {points}{before}.", exercise.title));
-                }
-                exercise.points = Some(points);
-                exercise.status = if points >= exercise.most { Status::Pass } else { Status::Fail };
-                add_up(assignment, grade);
-            }
-            (Some(points), None) => {
-                remarks.push(format!("The teacher set the total to {points}{}.", instead_of(grade.points)));
-                set_total(grade, points);
-            }
-        }
-
-        if let Some(comment) = &adjustment.comment {
-            remarks.push(format!("The teacher's comment{on_exercise}: {}", comment.trim()));
-        }
-    }
-    remarks
-}
-
-/// Calculates the total again, after the points of an exercise have changed.
-fn add_up(assignment: &Assignment, grade: &mut Grade) {
-    let earned = assignment.earned(&grade.exercises);
-    grade.earned = earned.round();
-    if grade.exercises.iter().all(|exercise| exercise.points.is_some()) {
-        let penalty = grade.late.as_ref().map_or(0, |late| late.percent);
-        grade.points = Some(earned.less_percent(penalty).round());
-        grade.standing = Standing::Graded;
-    }
-}
-
-fn set_total(grade: &mut Grade, points: Points) {
-    grade.points = Some(points);
-    grade.standing = Standing::Graded;
-
-    // The total replaces the late rule's result too.
-    if let Some(late) = &mut grade.late {
-        late.percent = 0;
-        late.closed = false;
-    }
-}
-
-/// Returns a warning if a late penalty couldn't be applied to someone.
-fn unknown_times(assignment: &Assignment, class: &ClassGrades) -> Vec<String> {
-    if assignment.late.is_none() || assignment.due.is_none() {
-        return Vec::new();
-    }
-
-    let mut marked = Vec::new();
-    let mut unknown = Vec::new();
-    for grade in class.grades.iter().filter(|grade| grade.attempt > 0 && grade.submitted.is_none()) {
-        match Label::parse(&grade.submission) {
-            Some(label) if label.late => marked.push(grade.student.id.as_str()),
-            // Canvas marks every late submission.
-            Some(label) if label.system == crate::course::System::Canvas => {}
-            _ => unknown.push(grade.student.id.as_str()),
-        }
-    }
-
-    let mut warnings = Vec::new();
-    for (ids, what) in [
-        (marked, "Canvas says that the work is late, but not by how much"),
-        (unknown, "the time of submission is unknown"),
-    ] {
-        let Some(example) = ids.first() else { continue };
-        warnings.push(format!(
-            "[late] was not applied to {}, because {what}. List the times in `submitted.csv`, as in `{example},2026-10-05 21:59`",
-            list(&ids)
-        ));
-    }
-    warnings
+    order.into_iter().map(|sentence| sentence.replace(STUDENTS, &list(&students[sentence]))).collect()
 }
 
 /// Lists the first ten students, and counts the rest.

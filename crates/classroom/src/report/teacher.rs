@@ -53,6 +53,22 @@ pub fn html_of(results: &Results) -> String {
                 ul { @for (id, text) in &results.messages { li { (student_link(&rows, id)) ": " (text) } } }
             }
         }
+        @if !results.matches.is_empty() {
+            section {
+                h2 { "Answers with the same words" }
+                p.quiet { "This alone shows nothing, because an exercise may have only one natural solution." }
+                ul {
+                    @for found in &results.matches {
+                        @let about = class.assignment.exercises.iter().find(|exercise| exercise.id == found.exercise);
+                        li {
+                            (about.map_or(&found.exercise, |about| &about.title))
+                            @if found.with_book { ", as in the book's solution: " } @else { ", as each other: " }
+                            (commas(found.students.iter().map(|id| student_link(&rows, id))))
+                        }
+                    }
+                }
+            }
+        }
         @if !results.remarks.is_empty() {
             section {
                 h2 { "Extensions, groups and adjustments" }

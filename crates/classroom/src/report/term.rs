@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::{ClassGrades, Results};
 use crate::course::participant;
 use crate::csv::row;
@@ -9,16 +11,19 @@ use crate::grade::Grade;
 use crate::{Points, Student};
 
 /// The marks of one assignment.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Column {
     id: String,
     most: Points,
     /// Its share in the term's percentage, relative to the other columns. By default, its maximum points.
     pub weight: Points,
+    /// Whether it's left out of a student's total if it's among their lowest.
+    #[serde(skip)]
+    pub may_be_dropped: bool,
     grades: Vec<Cell>,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 struct Cell {
     student: Student,
     /// `None` while they are open.
@@ -30,7 +35,17 @@ impl Column {
     pub(super) fn of_class(class: &ClassGrades) -> Self {
         let cell = |grade: &Grade| Cell { student: grade.student.clone(), points: grade.points, is_excused: false };
         let most = class.assignment.most;
-        Self { id: class.assignment.id.clone(), most, weight: most, grades: class.grades.iter().map(cell).collect() }
+        Self { grades: class.grades.iter().map(cell).collect(), ..Self::new(&class.assignment.id, most) }
+    }
+
+    /// Creates a column without marks, out of `most` points.
+    pub fn new(id: &str, most: Points) -> Self {
+        Self { id: id.to_owned(), most, weight: most, may_be_dropped: true, grades: Vec::new() }
+    }
+
+    /// Adds a student's points, which are `None` while they are open.
+    pub fn add(&mut self, student: Student, points: Option<Points>, is_excused: bool) {
+        self.grades.push(Cell { student, points, is_excused });
     }
 
     /// Takes the marks from an assignment's results.
@@ -51,9 +66,15 @@ impl Column {
 
 /// Returns the table's header and rows. A total is empty while one of its marks is, and leaves out excused work.
 pub fn table(columns: &[Column], with_percent: bool) -> Vec<Vec<String>> {
+    table_dropping(columns, with_percent, 0)
+}
+
+/// Like [`table`], but leaves each student's `lowest` marks out of their total, and names them in a last column.
+pub fn table_dropping(columns: &[Column], with_percent: bool, lowest: usize) -> Vec<Vec<String>> {
     let ids = columns.iter().map(|column| column.id.as_str());
     let heads = ["id", "name", "email"].into_iter().chain(ids).chain(["total", "most"]);
-    let mut table = vec![heads.chain(with_percent.then_some("percent")).map(str::to_owned).collect()];
+    let heads = heads.chain(with_percent.then_some("percent")).chain((lowest > 0).then_some("dropped"));
+    let mut table = vec![heads.map(str::to_owned).collect()];
 
     let text = |points: Option<Points>| points.map(|points| points.to_string()).unwrap_or_default();
     for TermRow { student, grades } in term_rows(columns) {
@@ -68,17 +89,37 @@ pub fn table(columns: &[Column], with_percent: bool) -> Vec<Vec<String>> {
             counted.push((column, cell.map_or(Some(Points::NONE), |cell| cell.points)));
         }
 
+        let dropped = drop_lowest(&mut counted, lowest);
         cells.push(text(counted.iter().map(|(_, points)| *points).sum()));
         cells.push(counted.iter().map(|(column, _)| column.most).sum::<Points>().to_string());
         cells.extend(with_percent.then(|| text(percent(&counted))));
+        cells.extend((lowest > 0).then(|| if dropped.is_empty() { "none".to_owned() } else { dropped.join(" ") }));
         table.push(cells);
     }
     table
 }
 
+/// Removes the marks whose absence helps most, one after the other, and returns their ids. A mark stays if dropping it would do
+/// harm, and all stay while one is open.
+fn drop_lowest<'c>(marks: &mut Vec<(&'c Column, Option<Points>)>, count: usize) -> Vec<&'c str> {
+    let mut dropped = Vec::new();
+    while let Some(now) = percent(marks).filter(|_| dropped.len() < count) {
+        let without = |at: usize| percent(&[&marks[..at], &marks[at + 1..]].concat());
+        let candidates = (0..marks.len()).rev().filter(|at| marks[*at].0.may_be_dropped && without(*at) >= Some(now));
+        let Some(at) = candidates.max_by_key(|at| without(*at)) else { break };
+        dropped.push(marks.remove(at).0.id.as_str());
+    }
+    dropped
+}
+
 /// Renders the [`table`] as CSV.
 pub fn csv(columns: &[Column], with_percent: bool) -> String {
-    let rows: String = table(columns, with_percent).iter().map(|cells| row(cells.iter().map(String::as_str))).collect();
+    csv_of(&table(columns, with_percent))
+}
+
+/// Renders a table as CSV.
+pub fn csv_of(table: &[Vec<String>]) -> String {
+    let rows: String = table.iter().map(|cells| row(cells.iter().map(String::as_str))).collect();
     format!("\u{feff}{rows}")
 }
 
@@ -117,9 +158,9 @@ fn term_rows(classes: &[Column]) -> Vec<TermRow<'_>> {
             let email = student.email.to_lowercase();
             let id = student.id.to_lowercase();
 
-            // Moodle's participant numbers differ between assignments, so without an email address, try the name too.
-            let has_only_name = email.is_empty() && participant(&student.id).is_some();
-            let may_match_by_name = has_only_name && !shared_names.contains(student.name.as_str());
+            // Moodle's participant numbers differ between assignments, and addresses change, so then try the name too.
+            let lacks_lasting_id = id == email || participant(&student.id).is_some();
+            let may_match_by_name = lacks_lasting_id && !shared_names.contains(student.name.as_str());
             let row_by_email = if email.is_empty() { None } else { by_email_or_id.get(&email) };
             let row_by_id = by_email_or_id.get(&id).filter(|at| may_be_same(student, rows[**at].student));
             let row_by_name = if may_match_by_name { by_name.get(&student.name) } else { None };

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use maud::html;
 
 use super::given::Given;
-use super::matter::{Subject, Topic};
-use super::questions::Decisions;
+use super::matter::{Concern, Subject, Topic};
 use super::results::list;
 use super::student::brief;
 use super::{Results, summary};
@@ -17,6 +16,23 @@ use crate::csv::row;
 use crate::grade::{Grade, Standing};
 use crate::text::words;
 use crate::{Files, Points, Roster, archive};
+
+/// Canvas's grade for a student who doesn't have to do the assignment.
+pub(super) const EXCUSED: &str = "EX";
+
+/// The teacher's answers to the questions that grading can raise.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Decisions {
+    /// Replace grades that swarmlab didn't give.
+    pub overwrite: bool,
+    /// Upload grades for work that was never submitted for grading.
+    pub accept_drafts: bool,
+    /// Upload grades although a status or date can't be read, is missing, or disagrees with the assignment.
+    pub ignore_status: bool,
+    /// Upload the points of replays that may differ from what the student did.
+    pub accept_replays: bool,
+}
 
 /// A file to upload to a course system.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,7 +44,7 @@ pub struct GradeFile {
     pub text: String,
     /// Where to upload it, and anything unexpected about it.
     pub advice: String,
-    changes: Changes,
+    pub(super) lines: Lines,
 }
 
 /// Why a gradebook has no place for the grades. The message says what to do.
@@ -67,41 +83,58 @@ pub enum ExportError {
     Hidden,
 }
 
-/// What a file to upload does to each student's grade.
+/// What a file to upload does for each student who has a row in the export, by id.
+pub(super) type Lines = BTreeMap<String, Line>;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct Changes {
-    given: BTreeMap<String, Given>,
-    /// The students who keep a grade that differs from swarmlab's, each with that grade and swarmlab's.
-    kept: BTreeMap<String, (String, Points)>,
+pub(super) struct Line {
+    /// The grade in the export, which is empty if there is none.
+    pub theirs: String,
+    /// swarmlab's points on that scale.
+    pub ours: Option<Points>,
+    pub is_locked: bool,
+    /// Whether theirs stays although it differs, because it's locked or a person entered it.
+    pub is_kept: bool,
+    /// What the file has.
+    pub written: Given,
 }
 
-impl Results {
-    /// Raises a matter for each grade that a file to upload leaves as a person set it.
-    pub(crate) fn doubt_kept(&mut self, file: &GradeFile) {
-        for (id, (theirs, ours)) in &file.changes.kept {
+impl GradeFile {
+    /// Returns the students who keep another grade than swarmlab's, each with that grade and swarmlab's.
+    fn kept(&self) -> impl Iterator<Item = (&str, &str, Points)> {
+        let kept = self.lines.iter().filter(|(_, line)| line.is_kept);
+        kept.filter_map(|(id, line)| Some((&**id, if line.is_locked { "locked" } else { &line.theirs }, line.ours?)))
+    }
+
+    /// Returns a concern for each grade that the file leaves as a person set it.
+    pub(crate) fn concerns(&self) -> impl Iterator<Item = Concern> {
+        self.kept().map(|(id, theirs, ours)| {
             let why = format!(
                 "the course system's grade is `{theirs}`, and swarmlab's is {ours} on that scale. Accept to replace it, or \
                  give the total that it stands for to keep it"
             );
-            self.matters.raise(course_grade(id, theirs), Topic::CourseGrade, why);
-        }
+            Concern::new(course_grade(id, theirs), Topic::CourseGrade, why)
+        })
     }
+}
 
+impl Results {
     /// Records the grades in a file to upload, and warns about those that it leaves out.
     pub fn record(&mut self, file: &GradeFile) {
-        let Changes { given, kept } = &file.changes;
-        self.given.get_or_insert_default().extend(given.clone());
-        self.withheld.extend(kept.keys().cloned());
-
-        let kept: Vec<_> =
-            kept.iter().map(|(id, (theirs, ours))| format!("{id} ({theirs}; swarmlab gives {ours})")).collect();
-        if !kept.is_empty() {
-            self.warnings.push(format!(
-                "{} keeps the grades that the course system already has for {}. To replace those that aren't locked, add --overwrite",
-                file.name,
-                list(&kept.iter().map(String::as_str).collect::<Vec<_>>())
-            ));
+        let given = self.given.get_or_insert_default();
+        for (id, line) in file.lines.iter().filter(|(_, line)| line.written != Given::default()) {
+            given.entry(id.clone()).or_default().add(&line.written);
         }
+
+        let kept =
+            Vec::from_iter(file.kept().map(|(id, theirs, ours)| format!("{id} ({theirs}; swarmlab gives {ours})")));
+        let warning = format!(
+            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked, add --overwrite",
+            file.name,
+            list(&kept.iter().map(String::as_str).collect::<Vec<_>>())
+        );
+        let concern = |(id, ..): (&str, _, _)| Concern::warning(Subject::Total(id.into()), &warning).withholding(true);
+        self.raise(&Vec::from_iter(file.kept().map(concern)));
     }
 }
 
@@ -169,7 +202,7 @@ impl<'a> Export<'a> {
             _ => return Ok(None),
         };
 
-        if file.changes.given.values().all(|given| given.grades.is_empty()) {
+        if file.lines.values().all(|line| line.written.grades.is_empty() && !line.written.excused) {
             file.advice.insert_str(0, "it has no new grade yet. Once it does, ");
         }
         Ok(Some(file))
@@ -191,50 +224,50 @@ impl<'a> Export<'a> {
         grade: &Grade,
         column: Option<usize>,
         maximum: &str,
-        changes: &mut Changes,
+        lines: &mut Lines,
     ) -> Option<String> {
         let id = &grade.student.id;
-        if self.results.is_withheld(id) {
-            return None;
-        }
-
-        let current = column.map_or("", |at| row.cells[at].as_str());
+        let system = self.book.system();
         let state = self.book.state(row, self.assignment.due.as_ref());
-        let is_empty = ["", "-"].contains(&current);
-        let points = self.points(grade, state.has_work || !is_empty)?;
-        let scaled = self.scaled(grade, points, maximum);
+        let current = column.map_or("", |at| row.cells[at].as_str());
+        let given = self.given_on_scale(id, maximum);
 
         // Blackboard writes `Needs Grading` for an attempt, in the teacher's language. A letter grade is shorter.
-        let is_status =
-            self.book.system() == Some(System::Blackboard) && !current.contains(char::is_numeric) && current.len() > 2;
-        let mut given = self.given_on_scale(id, maximum);
-        let is_from_earlier_run = amount(current).is_some_and(|current| given.grades.contains(&current));
+        let is_status = system == Some(System::Blackboard) && !current.contains(char::is_numeric) && current.len() > 2;
+        let line = lines.entry(id.clone()).or_default();
+        line.theirs = if is_status || current == "-" { String::new() } else { crate::files::shown(current) };
+        line.ours = grade.points.map(|points| self.scaled(grade, points, maximum));
+        line.is_locked = state.is_locked;
 
-        // A grade that a person entered stays, and is reported if it differs.
-        let is_overruled =
-            self.decisions.overwrite || self.results.matters.accepted.contains(&course_grade(id, current));
-        let may_replace = is_empty || is_status || is_from_earlier_run || is_overruled;
-        if state.is_locked || !may_replace {
-            if amount(current) != Some(scaled) {
-                let current = if state.is_locked { "locked".into() } else { crate::files::shown(current) };
-                changes.kept.insert(id.clone(), (current, scaled));
+        if system == Some(System::Canvas) {
+            line.written.excused = self.results.excused.contains(id) && current != "N/A";
+            if line.written.excused || current == "N/A" || (current == EXCUSED && !given.excused) {
+                return line.written.excused.then(|| EXCUSED.to_owned());
             }
+        }
+        let is_empty = ["", "-"].contains(&current) || (current == EXCUSED && given.excused);
+        let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
+        if self.results.is_withheld(id) || self.points(grade, state.has_work || !(is_empty || is_ours)).is_none() {
             return None;
         }
 
-        given.grades.insert(scaled);
-        changes.given.insert(id.clone(), given);
-        Some(self.written(scaled, maximum))
+        // A grade that a person entered stays, and is reported if it differs.
+        let accepted = self.results.treatments.get(id).map(|treatment| &treatment.accepted);
+        let is_overruled =
+            self.decisions.overwrite || accepted.is_some_and(|all| all.contains(&course_grade(id, current)));
+        if state.is_locked || !(is_empty || is_status || is_ours || is_overruled) {
+            line.is_kept = amount(current) != line.ours;
+            return None;
+        }
+
+        line.written.grades.extend(line.ours);
+        Some(self.written(line.ours?, maximum))
     }
 
-    fn given_to(&self, student: &str) -> Given {
-        self.results.given.as_ref().and_then(|given| given.get(student)).cloned().unwrap_or_default()
-    }
-
-    /// Like [`Self::given_to`], but converts an earlier release's unscaled points to a grade out of `maximum`.
+    /// Returns what earlier files had for a student. An earlier release's unscaled points become a grade out of `maximum`.
     fn given_on_scale(&self, student: &str, maximum: &str) -> Given {
-        let mut given = self.given_to(student);
-        if let Some(points) = given.unscaled.take() {
+        let mut given = self.results.given.as_ref().and_then(|given| given.get(student)).cloned().unwrap_or_default();
+        if let Some(points) = given.unscaled {
             let most = self.results.class.assignment.most;
             let maximum = number(maximum).unwrap_or(most);
             given.grades.insert(maximum.share(points.in_hundredths().into(), most.in_hundredths().into()));
@@ -243,12 +276,16 @@ impl<'a> Export<'a> {
     }
 
     /// Returns a student's new comment, which includes what a person has written in `current`.
-    fn comment(&self, grade: &Grade, current: &str, changes: &mut Changes) -> String {
+    fn comment(&self, grade: &Grade, current: &str, lines: &mut Lines) -> String {
         if !self.has_comments {
             return current.to_owned();
         }
         let id = &grade.student.id;
-        changes.given.entry(id.clone()).or_insert_with(|| self.given_to(id)).comment(current, &self.feedback(grade))
+        lines.entry(id.clone()).or_default().written.comment(
+            &self.given_on_scale(id, ""),
+            current,
+            &self.feedback(grade),
+        )
     }
 
     /// Converts a grade's points to a column whose maximum is written as `maximum`, rounding only the result.
@@ -316,7 +353,7 @@ impl<'a> Export<'a> {
 
         // If a student has credit but no known row, any anonymous row may be theirs, so none of those gets a zero.
         let has_hidden_credit = self.book.is_anonymous() && self.has_credit_without_row();
-        let mut changes = Changes::default();
+        let mut lines = Lines::new();
         let mut text = row(self.book.header.iter().map(String::as_str));
         let maximum_column = column + 1;
         let mut maximum = "";
@@ -325,10 +362,10 @@ impl<'a> Export<'a> {
             maximum = &enrolled.cells[maximum_column];
 
             if let Some(grade) = grade {
-                let new_points = self.cell(enrolled, grade, Some(column), maximum, &mut changes);
+                let new_points = self.cell(enrolled, grade, Some(column), maximum, &mut lines);
                 let gets_comment = new_points.is_some() || self.needs_explanation(grade, &cells[column]);
                 if gets_comment && let Some(at) = feedback {
-                    cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
+                    cells[at] = self.comment(grade, &enrolled.cells[at], &mut lines);
                 }
                 if let Some(new_points) = new_points {
                     cells[column] = new_points;
@@ -344,7 +381,7 @@ impl<'a> Export<'a> {
             advice += "; participants without an upload have no grade, because they can't be told apart. Grade again after \
                        revealing the identities";
         }
-        Ok(GradeFile { name: "moodle.csv", text: format!("\u{feff}{text}"), advice, changes })
+        Ok(GradeFile { name: "moodle.csv", text: format!("\u{feff}{text}"), advice, lines })
     }
 
     /// Returns whether a student needs a comment even without a grade, to learn that their submission is unreadable.
@@ -445,13 +482,11 @@ impl<'a> Export<'a> {
             text.push_str(&line(&cells, maximum));
         }
 
-        let mut changes = Changes::default();
+        let mut lines = Lines::new();
         for (enrolled, grade) in &self.rows {
-            // An empty cell would erase a grade, and `EX` excuses a student.
-            let is_excused = column.is_some_and(|at| ["EX", "N/A"].contains(&enrolled.cells[at].as_str()));
-            if !is_excused
-                && let Some(grade) = grade
-                && let Some(cell) = self.cell(enrolled, grade, column, maximum, &mut changes)
+            // An empty cell would erase a grade.
+            if let Some(grade) = grade
+                && let Some(cell) = self.cell(enrolled, grade, column, maximum, &mut lines)
             {
                 text.push_str(&line(&enrolled.cells, &cell));
             }
@@ -459,7 +494,7 @@ impl<'a> Export<'a> {
 
         let target = if column.is_some() { "fills the column" } else { "creates the assignment" };
         let advice = format!("import it in the Gradebook; it {target} `{heading}`{}", self.scale_note(maximum));
-        Ok(GradeFile { name: "canvas.csv", text, advice, changes })
+        Ok(GradeFile { name: "canvas.csv", text, advice, lines })
     }
 
     /// Builds the file for Blackboard's Grade Center.
@@ -486,14 +521,14 @@ impl<'a> Export<'a> {
         let line = |cells: &[String]| row(kept_columns.iter().map(|at| cells[*at].as_str()));
 
         let mut text = format!("\u{feff}{}", line(header));
-        let mut changes = Changes::default();
+        let mut lines = Lines::new();
         for (enrolled, grade) in &self.rows {
             let Some(grade) = grade else { continue };
-            let Some(cell) = self.cell(enrolled, grade, Some(column), maximum, &mut changes) else { continue };
+            let Some(cell) = self.cell(enrolled, grade, Some(column), maximum, &mut lines) else { continue };
             let mut cells = enrolled.cells.clone();
             cells[column] = cell;
             if has_feedback {
-                cells[feedback_column] = self.comment(grade, &enrolled.cells[feedback_column], &mut changes);
+                cells[feedback_column] = self.comment(grade, &enrolled.cells[feedback_column], &mut lines);
                 cells[format_column] = "HTML".into();
             }
             text.push_str(&line(&cells));
@@ -504,7 +539,7 @@ impl<'a> Export<'a> {
             header[column],
             self.scale_note(maximum)
         );
-        Ok(GradeFile { name: "blackboard.csv", text, advice, changes })
+        Ok(GradeFile { name: "blackboard.csv", text, advice, lines })
     }
 }
 
@@ -526,7 +561,7 @@ fn number(text: &str) -> Option<Points> {
 }
 
 /// Parses points such as `10.00`, `1,000` or `10,00`.
-fn amount(text: &str) -> Option<Points> {
+pub(super) fn amount(text: &str) -> Option<Points> {
     text.find(|c: char| c.is_ascii_digit())?;
     let (whole, fraction) =
         text.rsplit_once(['.', ',']).filter(|(_, fraction)| fraction.len() != 3).unwrap_or((text, "0"));

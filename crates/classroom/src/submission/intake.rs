@@ -162,6 +162,7 @@ pub struct Origin {
     pub(crate) slips: Slips,
     pub(crate) prose: Prose,
     pub(crate) attachments: String,
+    pub(crate) unexplained: Option<String>,
     pub(crate) digest: String,
     by_claim: bool,
     /// Whether a classmate could have put the author's name on it.
@@ -326,7 +327,7 @@ fn share(
     record: &mut FileRecord,
     keep_strays: bool,
 ) -> Vec<(Submission, Origin)> {
-    let Parsed { mut submission, claim, stamp, slips, prose, attachments, digest, .. } = parsed;
+    let Parsed { mut submission, claim, stamp, slips, prose, attachments, unexplained, digest, .. } = parsed;
     submission.notes.extend(owners.note.clone());
     limit_notes(&mut submission);
 
@@ -345,6 +346,7 @@ fn share(
         slips,
         prose,
         attachments,
+        unexplained,
         digest,
         by_claim,
         is_doubtful: owners.is_doubtful,
@@ -417,7 +419,7 @@ fn limit_notes(submission: &mut Submission) {
 fn stand_in_id(directory: &Directory, name: &str, claim: Option<&str>) -> String {
     let stem = match Label::parse(name) {
         Some(label) => label.stem,
-        None => name.split('.').next().filter(|stem| !stem.is_empty()).unwrap_or(name).to_owned(),
+        None => crate::stem(name).to_owned(),
     };
     let id = text::cut(claim.unwrap_or(&stem), limits::NAME_CHARS).replace(char::is_control, "?");
 

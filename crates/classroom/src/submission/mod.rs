@@ -9,4 +9,6 @@ mod parse;
 pub use intake::{FileRecord, FileStatus, Intake, Origin, Upload, collect};
 #[allow(deprecated)]
 pub use parse::Parcel;
-pub use parse::{Content, Entry, RawSubmission, Submission, claim_of, has_docker_command, is_sheet, stamp_of};
+pub use parse::{
+    Content, Entry, RawSubmission, Submission, claim_of, files_of, has_docker_command, is_sheet, stamp_of,
+};

@@ -289,7 +289,7 @@ impl Owners {
 
 /// Returns whether a file's name is neither a course system's label nor exactly a student's id, address or name.
 fn is_free_text(directory: &Directory, name: &str) -> bool {
-    let stem = name.split('.').next().unwrap_or(name);
+    let stem = crate::stem(name);
     Label::parse(name).is_none() && [name, stem].iter().all(|text| directory.find(text) == Match::Nobody)
 }
 

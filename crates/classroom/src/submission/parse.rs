@@ -88,6 +88,8 @@ pub(crate) struct Parsed {
     pub prose: Prose,
     /// A digest of the files beside the sheet.
     pub attachments: String,
+    /// Names what else it has that may be a written answer.
+    pub unexplained: Option<String>,
     /// Whether it contains someone's answers, or an archive that may.
     pub is_work: bool,
     /// The path and `Student` line of each further sheet inside it. These aren't graded.
@@ -102,6 +104,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     let has_archive = has_archive(&name, &content);
     let (files, notes) = open(&name, content);
     let is_damaged = has_archive && !notes.is_empty();
+    let left_out = (!notes.is_empty()).then(|| "a file that couldn't be read".to_owned());
 
     let mut submission = Submission::new(name, submitted, notes);
     let mut stamp = Stamp::default();
@@ -125,10 +128,41 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     submission.drop_unusable_sheet(&files, assignment);
 
     let other_sheets = other_sheets(&files, chosen.as_deref(), assignment);
-    let text = chosen.and_then(|path| text::decode(&path, files.get(&path)?).ok());
-    let prose = Prose::read(&text.unwrap_or_default());
+    let text = chosen.and_then(|path| text::decode(&path, files.get(&path)?).ok()).unwrap_or_default();
+    let prose = Prose::read(&text);
+    let unexplained = unexplained(&files, submission.sheet.as_ref()).or(left_out);
     let attachments = digest_of(&submission.files);
-    Parsed { submission, claim, stamp, slips, prose, attachments, is_work, other_sheets, digest: digest_of(&files) }
+    Parsed {
+        submission,
+        claim,
+        stamp,
+        slips,
+        prose,
+        attachments,
+        unexplained,
+        is_work,
+        other_sheets,
+        digest: digest_of(&files),
+    }
+}
+
+/// Names the first file that the student added, and that no command uses.
+fn unexplained(files: &Files, sheet: Option<&Sheet>) -> Option<String> {
+    let commands = sheet?.written();
+    let is_used = |path: &str| path.split('/').rev().take(2).any(|name| commands.contains(name));
+    let (path, _) = files.iter().find(|(path, content)| is_attachment(path, content) && !is_used(path))?;
+    Some(format!("`{}`", crate::files::shown(path)))
+}
+
+fn is_attachment(path: &str, content: &[u8]) -> bool {
+    !is_sheet(path, content) && may_hold_answers(path, content)
+}
+
+/// Returns the files of a submission, without those that came with the handout.
+pub fn files_of(upload: RawSubmission) -> Files {
+    let (mut files, _) = open(&upload.name, upload.content);
+    files.keep(|path| !is_boilerplate(path));
+    files
 }
 
 fn digest_of(files: &Files) -> String {
@@ -210,9 +244,7 @@ impl Submission {
 
     /// Reports the first file that may hold the answers that a blank sheet lacks.
     fn note_answers_elsewhere(&mut self, files: &Files) {
-        let elsewhere =
-            files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content));
-        if let Some((path, _)) = elsewhere {
+        if let Some((path, _)) = files.iter().find(|(path, content)| is_attachment(path, content)) {
             let found =
                 format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
             self.notes.push(Diagnostic::new(&self.sheet_path, 1, found, "the commands in the sheet's code blocks"));
@@ -328,9 +360,11 @@ fn is_markdown(path: &str) -> bool {
 
 /// Returns `false` for the files of the handout, Git and the operating system, and for a README without commands.
 fn may_hold_answers(path: &str, content: &[u8]) -> bool {
-    let is_boilerplate =
-        |part: &str| part.starts_with('.') || ["assignment.toml", "exercises", "__MACOSX"].contains(&part);
-    !path.split('/').any(is_boilerplate) && (!path.ends_with("README.md") || has_docker_command(content))
+    !is_boilerplate(path) && (!path.ends_with("README.md") || has_docker_command(content))
+}
+
+fn is_boilerplate(path: &str) -> bool {
+    path.split('/').any(|part| part.starts_with('.') || ["assignment.toml", "exercises", "__MACOSX"].contains(&part))
 }
 
 /// Returns whether free text, such as a course system's comment field, seems to contain a Docker command.

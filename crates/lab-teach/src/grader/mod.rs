@@ -39,7 +39,7 @@ use lab::{Command, Lab};
 
 use crate::gradebook::Store;
 use attachments::Attachments;
-use download::{Download, Pending};
+use download::{Download, Pending, StoredUpload};
 use lab_cluster::engine::Engine;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
@@ -111,6 +111,10 @@ impl std::str::FromStr for Shard {
 pub struct Examined {
     /// What marks are derived from.
     pub evidence: Evidence,
+    /// What the teacher should know.
+    pub warnings: Vec<String>,
+    /// The uploads, in the order of the intake's files.
+    pub uploads: Vec<StoredUpload>,
     attachments: Attachments,
     /// The versions of the assignment, by their placeholders' values.
     editions: BTreeMap<Values, Edition>,
@@ -156,6 +160,7 @@ impl Examined {
     /// Reads the submissions. Their attachments wait on the file system of `scratch`.
     pub fn read(class: &Class, mut download: Download, scratch: &Path) -> Result<Self, CliError> {
         let Class { assignment, any, roster, gradebooks, .. } = class;
+        let uploads = download.pending.iter().map(Pending::stored).collect();
         let (mut intake, attachments) = read_uploads(class, &mut download, scratch)?;
         let mut labels = intake.submissions.iter().filter_map(|submission| Label::parse(&submission.name));
         intake.hides_names =
@@ -173,7 +178,7 @@ impl Examined {
         evidence.unfetched = download.unfetched;
         evidence.graded_earlier = download.graded_earlier;
         evidence.exports.clone_from(gradebooks);
-        Ok(Self { evidence, attachments, editions })
+        Ok(Self { evidence, warnings: download.warnings, uploads, attachments, editions })
     }
 
     /// Returns the version of the assignment that the submission at `index` answers.
@@ -237,6 +242,7 @@ impl Examined {
             let mut missing = Vec::new();
             let mut replays = Vec::new();
             let mut doubts = BTreeMap::new();
+            let mut stricter = Vec::new();
             for (exercise, commands) in self.answers(class, index) {
                 let answer = self.evidence.replay_key(index, &exercise.id);
                 let found =
@@ -245,21 +251,37 @@ impl Examined {
                     missing.push(answer);
                     continue;
                 };
-                doubts.extend(doubt.map(|doubt| (exercise.id.clone(), doubt.describe(commands))));
+                match doubt {
+                    Some(doubt)
+                        if doubt.difference().is_none() && self.evidence.has_other_checks(index, &exercise.id) =>
+                    {
+                        stricter.push(exercise.id.clone());
+                    }
+                    doubt => doubts.extend(doubt.map(|doubt| (exercise.id.clone(), doubt.describe(commands)))),
+                }
                 replays.push(adapt_to_sheet(replay, &exercise.id, commands));
             }
 
             let submission = &self.evidence.intake.submissions[index];
             let grade = class.assignment.grade(self.edition(class, index), &variants, submission, &replays);
-            Ok::<_, CliError>((index, grade, doubts, missing))
+            Ok::<_, CliError>((index, grade, doubts, missing, stricter))
         };
 
         let mut missing = BTreeSet::new();
+        let mut affected: BTreeMap<String, usize> = BTreeMap::new();
         for graded in map_on_all_cpus(&self.counted(), grade_one) {
-            let (index, grade, doubts, lacking) = graded?;
+            let (index, grade, doubts, lacking, stricter) = graded?;
+            stricter.into_iter().for_each(|exercise| *affected.entry(exercise).or_default() += 1);
             self.evidence.add_grade(index, grade, doubts);
             missing.extend(lacking);
         }
+
+        self.warnings.extend(affected.into_iter().map(|(exercise, sheets)| {
+            let sheets = lab::count(sheets, "sheet");
+            format!(
+                "your update changed the checks of `{exercise}`, and fewer of them pass than in the lab for {sheets}"
+            )
+        }));
         Ok(missing.len())
     }
 

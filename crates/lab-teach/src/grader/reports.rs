@@ -6,6 +6,8 @@ use std::path::Path;
 
 use classroom::course::{Label, System};
 use classroom::grade::Grade;
+use classroom::marking::Log;
+use classroom::report::published::{self, Comparison, Difference, Publication};
 use classroom::report::upload::Export;
 use classroom::report::{self, Decisions, Previous, Results, changes, student, systems, table, teacher};
 use lab_runner::assignment::Class;
@@ -14,6 +16,7 @@ use lab_runner::output::{Batch, OutputDir};
 use versioned_file::FileFormat;
 
 use super::feedback::Feedback;
+use crate::gradebook::Store;
 
 /// The file name of the teacher's overview page.
 pub const PAGE: &str = "class.html";
@@ -45,6 +48,34 @@ pub struct Written {
     pub uploads: Vec<Upload>,
     /// The students whose results differ from the previous run's, or `None` if there was none.
     pub changes: Option<Vec<String>>,
+    /// What differs in each course system.
+    pub published: Vec<Published>,
+    publications: Vec<Publication>,
+}
+
+/// How a course system's grades compare with the marks.
+#[derive(Debug, serde::Serialize)]
+pub struct Published {
+    /// The name of its latest export.
+    pub export: String,
+    /// When that was saved, in RFC 3339 format.
+    pub made: Option<String>,
+    /// The name of the file to upload.
+    pub file: &'static str,
+    /// The students whose grades differ.
+    pub differences: Vec<Difference>,
+}
+
+/// Who writes the files to upload, and where that is recorded.
+pub struct Publisher<'a> {
+    /// The gradebook.
+    pub store: &'a Store,
+    /// Its decisions and earlier records.
+    pub log: &'a Log,
+    /// The person's name.
+    pub author: &'a str,
+    /// Whether to replace even the grades that the teacher has decided to keep.
+    pub overwrite: bool,
 }
 
 /// Reads what marks need of the previous results. [`all`] warns if they are damaged.
@@ -53,16 +84,20 @@ pub fn previous(out: &Path) -> Previous {
 }
 
 /// Writes the reports of the class and of every student. Adds a warning to `results` for each upload that isn't possible.
-pub fn all(class: &Class, results: &mut Results, decisions: Decisions, out: &OutputDir) -> Result<Written, CliError> {
+pub fn all(
+    class: &Class,
+    results: &mut Results,
+    publisher: &Publisher<'_>,
+    out: &OutputDir,
+) -> Result<Written, CliError> {
     let before = FORMAT.read::<Results>(&out.path().join(RESULTS)).unwrap_or_else(|error| {
         eprintln!("Warning: the grades can't be compared with the previous ones: {error}");
         None
     });
-    results.remember(before.as_ref());
 
     let mut batch = out.batch()?;
     let mut written = Written::default();
-    let warnings = write_uploads(class, results, decisions, &mut batch, &mut written)?;
+    let warnings = write_uploads(class, results, publisher, &mut batch, &mut written)?;
 
     let mut feedback = Feedback::new(class, results);
     for grade in &results.class.grades {
@@ -91,6 +126,9 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, out: &Out
     ] {
         batch.add(name, text.as_bytes())?;
     }
+
+    // No file to upload may exist without its record.
+    written.publications.iter().try_for_each(|publication| publisher.store.add_publication(publication))?;
     batch.commit()?;
     Ok(written)
 }
@@ -99,7 +137,7 @@ pub fn all(class: &Class, results: &mut Results, decisions: Decisions, out: &Out
 fn write_uploads(
     class: &Class,
     results: &mut Results,
-    decisions: Decisions,
+    publisher: &Publisher<'_>,
     batch: &mut Batch<'_>,
     written: &mut Written,
 ) -> Result<Vec<String>, CliError> {
@@ -108,12 +146,21 @@ fn write_uploads(
 
     // The roster may be an earlier export of the same system.
     let newest: BTreeMap<_, _> = class.gradebooks.iter().map(|(book, links)| (book.system(), (book, links))).collect();
+    let mut decisions = Decisions::default();
+    decisions.overwrite = publisher.overwrite;
     let mut warnings = Vec::new();
     for (book, links) in newest.into_values() {
         match Export::new(&class.assignment, results, &class.roster, book, links).with(decisions).grade_file() {
             Ok(None) => {}
             Ok(Some(file)) => {
                 batch.add(file.name, file.text.as_bytes())?;
+                let comparison = Comparison::new(&file, book, publisher.log.publications());
+                let differences = comparison.differences(results, class.roster.students.len());
+                warnings.extend(published::warnings(&differences));
+                written.publications.extend(comparison.publication(publisher.author, jiff::Timestamp::now()));
+                let made = book.made.map(|time| time.to_string());
+                written.published.push(Published { export: book.file.clone(), made, file: file.name, differences });
+
                 results.record(&file);
                 written.uploads.push((file.name, file.advice));
             }

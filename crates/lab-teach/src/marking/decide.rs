@@ -1,5 +1,7 @@
 //! Turns what a teacher asks for into decisions.
 
+use std::collections::BTreeSet;
+
 use classroom::Points;
 use classroom::course::read_time;
 use classroom::grade::Grade;
@@ -30,7 +32,7 @@ pub enum Action {
     Assign(String),
     /// Stop counting a file.
     Withdraw,
-    /// Set the time at which a file was handed in.
+    /// Set the time at which a file, or a student's graded work, was handed in.
     Date(String),
 }
 
@@ -99,12 +101,37 @@ impl Marker {
         CliError::usage(format!("no student `{}`{}", name.escape_debug(), roster_suggestion(name, &known)))
     }
 
+    /// Returns the same answer under the names of the partners who handed it in.
+    pub fn copies_of(&self, subject: &Subject) -> Vec<Subject> {
+        let Subject::Answer(_, exercise) = subject else { return Vec::new() };
+        let partners = self.evidence().sharers(&self.results, subject).into_iter();
+        partners.map(|partner| Subject::Answer(partner.to_owned(), exercise.clone())).collect()
+    }
+
+    /// Returns the id of the file that a student's mark is for, or else of their last one.
+    pub(super) fn graded_file(&self, grade: &Grade) -> Option<&str> {
+        let evidence = self.evidence();
+        let index = evidence.graded(grade).or_else(|| evidence.submissions_of(&grade.student.id).last().copied())?;
+        Some(&evidence.arrivals.get(evidence.intake.origins[index].file)?.id)
+    }
+
     pub(super) fn matter(&self, subject: &Subject) -> Option<&Matter> {
         self.results.matters().iter().find(|matter| matter.subject == *subject)
     }
 
     /// Stores one decision for each item, or none if one isn't possible. [`refresh`](Self::refresh) then updates the marks.
     pub fn decide(&mut self, items: &[String], action: &Action, comment: &str) -> Result<Vec<Decision>, CliError> {
+        self.decide_for(items, action, comment, false)
+    }
+
+    /// Like [`decide`](Self::decide). With `alone`, a decision about an answer isn't for the student's partners.
+    pub fn decide_for(
+        &mut self,
+        items: &[String],
+        action: &Action,
+        comment: &str,
+        alone: bool,
+    ) -> Result<Vec<Decision>, CliError> {
         if comment.chars().count() > MAX_COMMENT_CHARS {
             return Err(CliError::usage(format!(
                 "the comment is longer than {MAX_COMMENT_CHARS} characters; shorten it"
@@ -112,14 +139,21 @@ impl Marker {
         }
 
         let mut decisions = Vec::new();
+        let mut covered = BTreeSet::new();
         for name in items {
             let (subject, ruling) = self.ruling(name, action)?;
+            if covered.contains(&subject) {
+                continue;
+            }
+            covered.extend(self.copies_of(&subject).into_iter().filter(|_| !alone));
+
             // A total in answer to the course system's grade keeps that grade, even if the scales round differently.
             if let (Ruling::Points(_), Ok(kept @ Subject::Doubt(_, Topic::CourseGrade, _))) = (&ruling, self.find(name))
             {
                 decisions.push(self.decision(kept, ruling.clone(), ""));
             }
-            decisions.push(self.decision(subject, ruling, comment));
+            let decision = self.decision(subject, ruling, comment);
+            decisions.push(if alone { decision.for_student_alone() } else { decision });
         }
         decisions.iter().try_for_each(|decision| self.book.add(decision.clone()))?;
         Ok(decisions)
@@ -177,7 +211,14 @@ impl Marker {
             Action::Date(text) => {
                 let expected = || CliError::usage(format!("`{text}` is no time; write it as `2026-10-05 21:59`"));
                 let time = read_time(text, self.class.assignment.due.as_ref()).ok_or_else(expected)?;
-                Ok((Subject::Time(file()?), Ruling::Date(time.to_string())))
+                let of_student = |error| {
+                    self.of_student(name)
+                        .ok()
+                        .and_then(|(_, grade)| self.graded_file(grade))
+                        .map(str::to_owned)
+                        .ok_or(error)
+                };
+                Ok((Subject::Time(file().or_else(of_student)?), Ruling::Date(time.to_string())))
             }
             Action::Excuse => Ok((Subject::Excuse(self.of_student(name)?.1.student.id.clone()), Ruling::Excuse)),
             Action::Accept => {

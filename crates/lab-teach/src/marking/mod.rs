@@ -2,15 +2,16 @@
 
 pub mod course;
 mod decide;
+mod imported;
 pub mod page;
+mod summary;
 pub mod view;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use classroom::marking::{Decision, Evidence, Log, Signature};
-use classroom::report::{Decisions, Results, Subject};
+use classroom::report::{Results, Subject};
 use jiff::Timestamp;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
@@ -19,8 +20,11 @@ use lab_runner::output::{Kind, OutputDir};
 
 use crate::gradebook::{REPORTS, Store};
 use crate::grader::download::{Download, TIMES};
-use crate::grader::{Examined, Fresh, reports};
+use crate::grader::reports::{self, Publisher};
+use crate::grader::{Examined, Fresh};
 pub use decide::Action;
+pub use summary::Summary;
+use summary::{Stamp, Versions};
 
 /// Returns the name that decisions are signed with, unless the teacher gives another.
 pub fn default_author() -> String {
@@ -51,12 +55,17 @@ impl Book {
         Ok(book)
     }
 
-    /// Reads the decisions that were stored since the last call, and returns their subjects.
-    fn read_new(&mut self) -> Result<Vec<Subject>, CliError> {
+    /// Reads what was stored since the last call. Returns the decisions' subjects, or `None` if there was nothing.
+    fn read_new(&mut self) -> Result<Option<Vec<Subject>>, CliError> {
+        let known = self.known_files.len();
+        for publication in self.store.new_publications(&mut self.known_files)? {
+            self.log.add_publication(publication);
+        }
+
         let decisions = self.store.new_decisions(&mut self.known_files)?;
         let subjects = decisions.iter().map(|decision| decision.subject.clone()).collect();
         decisions.into_iter().for_each(|decision| self.log.add(decision));
-        Ok(subjects)
+        Ok((self.known_files.len() > known).then_some(subjects))
     }
 
     fn add(&mut self, decision: Decision) -> Result<(), CliError> {
@@ -79,7 +88,9 @@ pub struct Marker {
     book: Book,
     out: PathBuf,
     /// When the files that `examined` depends on were last changed.
-    versions: Vec<Option<SystemTime>>,
+    versions: Versions,
+    /// The time for which the marks are derived, unless it's now.
+    time: Option<Timestamp>,
 }
 
 impl Marker {
@@ -112,39 +123,78 @@ impl Marker {
             book.add(decision)?;
         }
 
-        let results = marks(&class, &examined.evidence, &book.log);
-        Ok(Self { versions: versions(&class, &book.store), class, examined, results, book, out: out.to_owned() })
+        let results = marks(&class, &examined, &book.log, Timestamp::now());
+        Ok(Self {
+            versions: versions(&class, &book.store),
+            class,
+            examined,
+            results,
+            book,
+            out: out.to_owned(),
+            time: None,
+        })
     }
 
     /// Brings the marks up to date with the gradebook and the settings, which other people and programs may change at any time.
     pub fn refresh(&mut self, content: &Content) -> Result<(), CliError> {
         let subjects = self.book.read_new()?;
-        if subjects.iter().any(|subject| subject.student().is_none()) {
+        if subjects.iter().flatten().any(|subject| subject.student().is_none()) {
             // The files have to be matched to their students again.
             self.versions.clear();
         }
 
         if self.versions != versions(&self.class, &self.book.store) {
             *self = Self::open(&self.class.folder, Some(&self.out), Some(&self.book.author), content)?;
-        } else if !subjects.is_empty() {
+        } else if subjects.is_some() {
             self.derive();
         }
         Ok(())
     }
 
-    /// Writes the reports and the files to upload. Also returns the warnings.
-    pub fn write_reports(&mut self) -> Result<(reports::Written, Vec<String>), CliError> {
-        let out = OutputDir::open(&self.out, Kind::Grades, &self.class.inputs)?;
-        let written = reports::all(&self.class, &mut self.results, Decisions::default(), &out);
-        let warnings = std::mem::take(&mut self.results.warnings);
+    /// Adds the course system's latest export to the gradebook, and returns the warnings about it.
+    pub fn add_export(&mut self, file: &Path, content: &Content) -> Result<Vec<String>, CliError> {
+        let mut class = Class::read(&self.class.folder, content)?;
+        let download = Download::of_export(file, &mut class, &self.book.store)?;
+        download.record(file, &class, &self.book.store, &self.evidence().previous)?;
 
-        self.examined.evidence.previous = reports::previous(&self.out);
+        self.versions.clear();
+        self.refresh(content)?;
+        self.class.inputs.push(file.to_owned());
+        Ok(download.warnings)
+    }
+
+    /// Writes the reports and the files to upload, and returns the results as those have them. `overwrite` replaces all grades in
+    /// the course system that aren't locked.
+    pub fn write_reports(&mut self, overwrite: bool) -> Result<(reports::Written, Results), CliError> {
+        let out = OutputDir::open(&self.out, Kind::Grades, &self.class.inputs)?;
+        let Book { store, log, author, .. } = &self.book;
+        let mut results = self.results.clone();
+        let written = reports::all(&self.class, &mut results, &Publisher { store, log, author, overwrite }, &out)?;
+
+        let stamp =
+            Stamp::new(&self.class, self.versions.clone(), log.all().map(|decision| decision.id.clone()).collect());
+        summary::save(&self.results, stamp, &out);
+        for publication in self.book.store.new_publications(&mut self.book.known_files)? {
+            self.book.log.add_publication(publication);
+        }
+        Ok((written, results))
+    }
+
+    /// Derives the marks as of `time`, which decides who can still hand in.
+    #[must_use]
+    pub fn at(mut self, time: Timestamp) -> Self {
+        self.time = Some(time);
         self.derive();
-        Ok((written?, warnings))
+        self
+    }
+
+    /// Returns the directory of the reports.
+    pub fn out(&self) -> &Path {
+        &self.out
     }
 
     fn derive(&mut self) {
-        self.results = marks(&self.class, self.evidence(), &self.book.log);
+        self.results = marks(&self.class, &self.examined, &self.book.log, self.time.unwrap_or_else(Timestamp::now));
     }
 
     fn evidence(&self) -> &Evidence {
@@ -157,13 +207,14 @@ pub fn no_work(store: &Store) -> CliError {
     CliError::usage(format!("{} has no work yet; run `swarmlab grade DOWNLOAD` first", store.path().display()))
 }
 
-fn marks(class: &Class, evidence: &Evidence, log: &Log) -> Results {
-    let mut results = evidence.marks(log, Timestamp::now());
+fn marks(class: &Class, examined: &Examined, log: &Log, now: Timestamp) -> Results {
+    let mut results = examined.evidence.marks(log, now);
+    results.warnings.extend(examined.warnings.iter().cloned());
     results.class.notes.extend(class.notes.iter().cloned());
     results
 }
 
-fn versions(class: &Class, store: &Store) -> Vec<Option<SystemTime>> {
-    let paths = class.inputs.iter().cloned().chain(store.dirs_of_work()).chain([class.folder.join(TIMES)]);
-    paths.map(|path| path.metadata().and_then(|metadata| metadata.modified()).ok()).collect()
+fn versions(class: &Class, store: &Store) -> Versions {
+    let in_folder = [class.folder.join(TIMES), class.folder.join("roster.csv")];
+    summary::versions(class.inputs.iter().cloned().chain(store.dirs_of_work()).chain(in_folder))
 }

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use classroom::report::term::{self, Column};
-use classroom::report::{Badge, Subject};
+use classroom::report::term;
+use classroom::report::{Badge, Results, Subject};
 use lab_runner::assignment::{COURSE, course_of};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -16,10 +16,10 @@ use lab_runner::paths::resolve;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::course::{self, Part};
-use super::{Action, Marker};
+use super::course::{Course, Part};
+use super::{Action, Marker, Summary};
 use crate::gradebook;
-use crate::grader::reports;
+use crate::grader::reports::{self, Written};
 
 #[derive(Deserialize)]
 #[serde(tag = "do", rename_all = "snake_case")]
@@ -33,6 +33,13 @@ enum Request {
         items: Vec<(String, Option<String>)>,
         action: Action,
         comment: String,
+        /// Whether it isn't for the student's partners.
+        #[serde(default)]
+        alone: bool,
+    },
+    Attachment {
+        item: String,
+        path: String,
     },
     Undo {
         decisions: Vec<String>,
@@ -49,16 +56,15 @@ enum Request {
 pub struct Desk {
     content: Content,
     author: String,
-    parts: Vec<Part>,
-    is_course: bool,
+    course: Course,
     out: Option<PathBuf>,
     /// The part that the page starts with.
     first: usize,
     open: Option<(usize, Marker)>,
     /// Whether the open assignment's reports lack a decision.
     is_dirty: bool,
-    /// The columns of the term's table, each with the time of the last change to its files.
-    columns: BTreeMap<usize, (Option<SystemTime>, Option<Column>)>,
+    /// The other assignments' marks by folder, each with the time of the last change to its files.
+    summaries: BTreeMap<PathBuf, (Option<SystemTime>, Option<Summary>)>,
 }
 
 impl Desk {
@@ -67,10 +73,8 @@ impl Desk {
         let dir = resolve(dir);
         let course =
             if dir.join(COURSE).is_file() { Some(dir.clone()) } else { course_of(&dir).filter(|_| out.is_none()) };
-        let parts = match &course {
-            Some(course) => course::parts(course)?,
-            None => vec![Part { dir: dir.clone(), weight: None }],
-        };
+        let course = course.as_deref().map_or_else(|| Ok(Course::of_assignment(&dir)), Course::read)?;
+        let parts = &course.parts;
         let first =
             parts.iter().position(|part| part.dir == dir).or_else(|| parts.iter().rposition(Part::has_gradebook));
         let first =
@@ -79,24 +83,14 @@ impl Desk {
         let out = out.map(resolve);
         let open = Some((first, Marker::open(&parts[first].dir, out.as_deref(), Some(author), &content)?));
         let author = author.to_owned();
-        Ok(Self {
-            content,
-            author,
-            parts,
-            is_course: course.is_some(),
-            out,
-            first,
-            open,
-            is_dirty: false,
-            columns: BTreeMap::new(),
-        })
+        Ok(Self { content, author, course, out, first, open, is_dirty: false, summaries: BTreeMap::new() })
     }
 
     /// Writes the reports, if they lack a decision.
     pub fn finish(&mut self) -> Result<(), CliError> {
         if let Some((_, marker)) = self.open.as_mut().filter(|_| self.is_dirty) {
             marker.refresh(&self.content)?;
-            marker.write_reports()?;
+            marker.write_reports(false)?;
         }
         self.is_dirty = false;
         Ok(())
@@ -104,7 +98,7 @@ impl Desk {
 
     /// Returns the options that select a request's assignment in `swarmlab grade` and `swarmlab mark`.
     pub fn options(&self, request: &Value) -> Result<Vec<OsString>, CliError> {
-        let mut options = vec!["--assignment".into(), self.parts[self.part_of(request)?].dir.clone().into()];
+        let mut options = vec!["--assignment".into(), self.course.parts[self.part_of(request)?].dir.clone().into()];
         options.extend(self.out.iter().flat_map(|out| ["--out".into(), out.into()]));
         Ok(options)
     }
@@ -118,7 +112,7 @@ impl Desk {
         }
         let mut marker = match self.open.take() {
             Some((_, marker)) => marker,
-            None => Marker::open(&self.parts[at].dir, self.out.as_deref(), Some(&self.author), &self.content)?,
+            None => Marker::open(&self.course.parts[at].dir, self.out.as_deref(), Some(&self.author), &self.content)?,
         };
 
         let answer = self.answer_with(&mut marker, at, request);
@@ -133,7 +127,7 @@ impl Desk {
                 "there is no assignment `{name}` here; open the address that `swarmlab mark` printed"
             ))
         };
-        self.parts.iter().position(|part| name_of(part) == name).ok_or_else(unknown)
+        self.course.parts.iter().position(|part| part.name() == name).ok_or_else(unknown)
     }
 
     fn answer_with(&mut self, marker: &mut Marker, at: usize, request: &Value) -> Result<Value, CliError> {
@@ -141,7 +135,11 @@ impl Desk {
         match Request::deserialize(request).map_err(CliError::other)? {
             Request::Queue => Ok(self.overview(marker, at)),
             Request::Item { item } => Ok(json!(marker.item(&marker.find(&item)?))),
-            Request::Decide { items, action, comment } => {
+            Request::Attachment { item, path } => {
+                let files = marker.handed_in(&marker.find(&item)?);
+                Ok(BASE64_STANDARD.encode(files.get(&path).ok_or_else(|| CliError::usage("no such file"))?).into())
+            }
+            Request::Decide { items, action, comment, alone } => {
                 for (name, state) in &items {
                     if state.is_some() && marker.find(name).ok().map(|subject| marker.state_of(&subject)) != *state {
                         return Err(CliError::usage(format!(
@@ -150,7 +148,7 @@ impl Desk {
                     }
                 }
                 let names: Vec<String> = items.into_iter().map(|(name, _)| name).collect();
-                let decisions = marker.decide(&names, &action, &comment)?;
+                let decisions = marker.decide_for(&names, &action, &comment, alone)?;
                 self.is_dirty = true;
                 Ok(decisions.into_iter().map(|decision| decision.id).collect())
             }
@@ -162,13 +160,23 @@ impl Desk {
             Request::Class => Ok(class(marker)),
             Request::Term => self.term(marker, at),
             Request::Files => {
-                let (uploads, warnings) = self.uploads(marker)?;
-                Ok(
-                    json!({ "uploads": uploads, "warnings": warnings, "undecided": marker.results.undecided, "files": marker.files() }),
-                )
+                let (Written { uploads, published, .. }, results) = self.uploads(marker)?;
+                let advice: BTreeMap<_, _> = published
+                    .iter()
+                    .flat_map(|one| &one.differences)
+                    .map(|one| (one.remedy, one.remedy.advice()))
+                    .collect();
+                Ok(json!({
+                    "uploads": uploads,
+                    "published": published,
+                    "advice": advice,
+                    "warnings": results.warnings,
+                    "undecided": results.undecided,
+                    "files": marker.files(),
+                }))
             }
             Request::Download { name } => {
-                let (uploads, _) = self.uploads(marker)?;
+                let (Written { uploads, .. }, _) = self.uploads(marker)?;
                 let (name, _) = uploads
                     .iter()
                     .find(|(offered, _)| *offered == name)
@@ -182,8 +190,8 @@ impl Desk {
     fn overview(&self, marker: &Marker, at: usize) -> Value {
         let students = marker.results.class.grades.iter().take(marker.class.roster.students.len());
         json!({
-            "assignment": name_of(&self.parts[at]),
-            "assignments": Vec::from_iter(self.parts.iter().filter(|part| part.has_gradebook()).map(name_of)),
+            "assignment": self.course.parts[at].name(),
+            "assignments": Vec::from_iter(self.course.parts.iter().filter(|part| part.has_gradebook()).map(Part::name)),
             "title": marker.class.assignment.title,
             "author": self.author,
             "students": Vec::from_iter(students.map(|grade| (&grade.student.id, grade.student.shown(), !grade.submission.is_empty()))),
@@ -191,34 +199,28 @@ impl Desk {
         })
     }
 
-    /// Writes the reports, and returns the files to offer with their advice, and the warnings.
-    fn uploads(&mut self, marker: &mut Marker) -> Result<(Vec<reports::Upload>, Vec<String>), CliError> {
-        let (mut written, warnings) = marker.write_reports()?;
+    /// Writes the reports, and offers the table of points too.
+    fn uploads(&mut self, marker: &mut Marker) -> Result<(Written, Results), CliError> {
+        let (mut written, results) = marker.write_reports(false)?;
         self.is_dirty = false;
         written.uploads.push((reports::TABLE, "all points, for your spreadsheet".into()));
-        Ok((written.uploads, warnings))
+        Ok((written, results))
     }
 
     fn term(&mut self, marker: &Marker, open: usize) -> Result<Value, CliError> {
-        let mut columns = Vec::new();
-        for (at, part) in self.parts.iter().enumerate() {
-            if at == open {
-                columns.push(part.column(&marker.results));
-                continue;
+        let term = Course::term(&[self.course.reread()?], |_, part| {
+            if part.dir == self.course.parts[open].dir {
+                return Ok(Some(Summary::of(&marker.results)));
             }
 
             let changed = last_change(&part.dir);
-            if self.columns.get(&at).is_none_or(|(known, _)| *known != changed) {
-                self.columns.insert(at, (changed, part.results(&self.content)?.map(|results| part.column(&results))));
+            if self.summaries.get(&part.dir).is_none_or(|(known, _)| *known != changed) {
+                self.summaries.insert(part.dir.clone(), (changed, part.summary(&self.content)?));
             }
-            columns.extend(self.columns[&at].1.clone());
-        }
-        Ok(json!({ "rows": term::table(&columns, self.is_course), "csv": term::csv(&columns, self.is_course) }))
+            Ok(self.summaries[&part.dir].1.clone())
+        })?;
+        Ok(json!({ "csv": term::csv_of(&term.rows), "rows": term.rows }))
     }
-}
-
-fn name_of(part: &Part) -> String {
-    part.dir.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
 /// Returns when anything last changed in an assignment's folder, its gradebook or its course.

@@ -2,16 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use classroom::Points;
 use classroom::grade::{End, ExerciseGrade, Grade};
 use classroom::marking::Ruling;
 use classroom::report::{Matter, Subject, Topic};
 use classroom::sheet::Typed;
+use classroom::sheet::prose::MAX_CHARS;
+use classroom::submission::is_sheet;
+use classroom::{Files, Points};
 use lab::Status;
 use lab::report::CheckReport;
 use serde::Serialize;
 
 use super::Marker;
+use crate::grader::download::StoredUpload;
 
 /// The page has a key for each reusable mark.
 const MAX_PRESETS: usize = 9;
@@ -50,6 +53,14 @@ pub struct Item {
     pub most: Points,
     /// Whether it can be accepted.
     pub can_accept: bool,
+    /// What accepting it does, as a clause.
+    pub accepting: String,
+    /// Whether the time at which it was handed in is in doubt.
+    pub needs_date: bool,
+    /// The other students for whom a decision about it counts.
+    pub partners: Vec<String>,
+    /// All that the submission has, including its sheet.
+    pub handed_in: Vec<Attachment>,
     /// The task, in Markdown.
     pub task: String,
     /// What the student wrote or typed.
@@ -89,6 +100,29 @@ pub struct File {
     pub status: String,
 }
 
+/// A file in a submission.
+#[derive(Serialize)]
+pub struct Attachment {
+    /// Its path there.
+    pub path: String,
+    /// Its size.
+    pub bytes: usize,
+    /// Whether it's an answer sheet.
+    pub is_sheet: bool,
+    /// Its start, if it's text.
+    pub text: Option<String>,
+}
+
+impl Attachment {
+    fn new((path, content): (&str, &[u8])) -> Self {
+        let text = classroom::decode(path, content).ok().filter(|text| !text.contains('\0')).map(|text| {
+            let rest = if text.chars().nth(MAX_CHARS).is_some() { "\n[The file goes on.]" } else { "" };
+            format!("{text:.MAX_CHARS$}{rest}")
+        });
+        Self { path: path.to_owned(), bytes: content.len(), is_sheet: is_sheet(path, content), text }
+    }
+}
+
 /// Something that happened to a mark.
 #[derive(Serialize)]
 pub struct Event {
@@ -105,21 +139,58 @@ pub(super) fn answer_in<'g>(grade: &'g Grade, subject: &Subject) -> Option<&'g E
     grade.exercises.iter().find(|exercise| exercise.id == *id)
 }
 
+/// Says what accepting does.
+fn accepting(topic: Option<Topic>) -> &'static str {
+    match topic {
+        Some(Topic::Message) => "marks the message as read",
+        Some(Topic::Draft) => "counts the draft as handed in",
+        Some(Topic::Status) => "goes by the time and the deadline that swarmlab has; work without a time is on time",
+        Some(Topic::Missing) => "counts the student as having handed in nothing",
+        Some(Topic::Attempts) => "keeps the submission that is graded now",
+        Some(Topic::Closed) => "lets the late rule stand",
+        Some(Topic::Edition) => "grades the sheet by today's exercises and the student's own variant",
+        Some(Topic::CourseGrade) => "replaces the course system's grade with swarmlab's at the next upload",
+        _ => "uses the calculated points, and drops any that a person gave",
+    }
+}
+
 impl Marker {
-    /// Returns what needs a person. The answers to one exercise follow each other.
+    /// Returns each student's name by id. Namesakes have their ids too.
+    pub(super) fn names(&self) -> BTreeMap<&str, String> {
+        let students = || self.results.class.grades.iter().map(|grade| &grade.student);
+        let mut seen = BTreeSet::new();
+        let shared = BTreeSet::from_iter(students().map(|student| student.shown()).filter(|name| !seen.insert(*name)));
+        let name =
+            |id: &str, name: &str| if shared.contains(name) { format!("{name} ({id})") } else { name.to_owned() };
+        students().map(|student| (student.id.as_str(), name(&student.id, student.shown()))).collect()
+    }
+
+    /// Returns what needs a person. The answers to one exercise follow each other, and a group's is listed once.
     pub fn queue(&self) -> Vec<Entry> {
-        let students = self.results.class.grades.iter().map(|grade| (grade.student.id.as_str(), grade.student.shown()));
-        let files = self.evidence().arrivals.iter().zip(&self.results.files).map(|(one, file)| (&*one.id, &*file.path));
-        let names: BTreeMap<&str, &str> = students.chain(files).collect();
+        let mut names = self.names();
+        names.extend(
+            self.evidence().arrivals.iter().zip(&self.results.files).map(|(one, file)| (&*one.id, file.path.clone())),
+        );
+        let reasons: BTreeMap<&Subject, &String> =
+            self.results.matters().iter().map(|one| (&one.subject, &one.why)).collect();
 
         let mut matters: Vec<&Matter> = self.results.matters().iter().collect();
         matters
             .sort_by_key(|matter| (matter.topic, if let Subject::Answer(_, id) = &matter.subject { id } else { "" }));
 
         let mut queue = Vec::new();
+        let mut listed = BTreeSet::new();
         for Matter { subject, topic, why, .. } in matters {
+            if listed.contains(subject) {
+                continue;
+            }
+            let mut copies = self.copies_of(subject);
+            copies.retain(|copy| reasons.get(copy) == Some(&why));
+
             let item = subject.to_string();
-            let who = names.get(subject.student().unwrap_or(&item)).copied().unwrap_or(&item).to_owned();
+            let name_of = |one: &Subject| names.get(one.student().unwrap_or(&item)).unwrap_or(&item).clone();
+            let who = Vec::from_iter([subject].into_iter().chain(&copies).map(name_of)).join(", ");
+            listed.extend(copies);
             queue.push(Entry { item, topic: *topic, who, why: why.clone() });
         }
         queue
@@ -127,9 +198,8 @@ impl Marker {
 
     /// Returns a student's total, or `open` or `excused`.
     pub fn total(&self, grade: &Grade) -> String {
-        let id = &grade.student.id;
-        match grade.points.filter(|_| !self.results.undecided.as_ref().is_some_and(|open| open.contains(id))) {
-            _ if self.results.excused.contains(id) => "excused".to_owned(),
+        match self.results.final_points(grade) {
+            _ if self.results.excused.contains(&grade.student.id) => "excused".to_owned(),
             Some(points) => points.to_string(),
             None => "open".to_owned(),
         }
@@ -180,15 +250,31 @@ impl Marker {
             item.answer = self.commands(evidence.intake.origins.iter().position(|origin| origin.file == at), None);
         }
 
+        item.handed_in = self.handed_in(subject).iter().map(Attachment::new).collect();
         item.files = files.iter().map(|at| self.file(*at)).collect();
         item.history = self.history(subject, &files);
         item
     }
 
+    /// Reads the submission that an item is about.
+    pub(super) fn handed_in(&self, subject: &Subject) -> Files {
+        let name = subject.to_string();
+        let grade = subject.student().and_then(|student| self.results.class.of(student));
+        let id = grade.map_or(Some(name.as_str()), |grade| self.graded_file(grade));
+        let at = self.evidence().arrivals.iter().position(|arrival| Some(arrival.id.as_str()) == id);
+        at.and_then(|at| self.examined.uploads.get(at)).map(StoredUpload::files).unwrap_or_default()
+    }
+
     fn describe_student(&self, item: &mut Item, grade: &Grade, subject: &Subject) {
         let id = &grade.student.id;
         let index = self.evidence().graded(grade);
-        grade.student.shown().clone_into(&mut item.who);
+        let names = self.names();
+        let topic = self.matter(subject).map(|matter| matter.topic);
+        item.who.clone_from(&names[id.as_str()]);
+        item.partners =
+            self.evidence().sharers(&self.results, subject).iter().filter_map(|id| names.get(id).cloned()).collect();
+        item.needs_date = matches!(topic, Some(Topic::Status | Topic::Closed)) && self.graded_file(grade).is_some();
+        accepting(topic).clone_into(&mut item.accepting);
         item.can_accept = self.why_unacceptable(subject).is_none();
         item.message = self.results.messages.get(id).cloned().unwrap_or_default();
         item.notes.extend(grade.notes.iter().map(|note| format!("{}:{}: {}", note.file, note.line, note.found)));
@@ -269,16 +355,20 @@ impl Marker {
             log.all().filter(|one| matches!(&one.subject, Subject::Answer(_, id) if id == exercise)).collect();
         used.sort_by_key(|decision| &decision.signature.time);
 
-        let mut presets =
-            self.class.assignment.question(exercise).map(|question| question.rubric.clone()).unwrap_or_default();
+        let rubric = self.rubric(exercise);
+        let mut presets = rubric.to_vec();
         for decision in used.into_iter().filter(|decision| !decision.comment.is_empty() && log.is_live(decision)) {
-            let Ruling::Points(points) = decision.ruling else { continue };
+            let Some(points) = decision.points_by(rubric) else { continue };
             let preset = (points, decision.comment.clone());
             if presets.len() < MAX_PRESETS && !presets.contains(&preset) {
                 presets.push(preset);
             }
         }
         presets
+    }
+
+    fn rubric(&self, exercise: &str) -> &[(Points, String)] {
+        self.class.assignment.question(exercise).map_or(&[], |question| &question.rubric)
     }
 
     /// Returns the other answers to the same exercise that failed the same checks with the same findings, or that have the same
@@ -295,8 +385,14 @@ impl Marker {
         let same =
             self.results.class.grades.iter().filter(|grade| own.is_some() && self.failure(grade, subject) == own);
         let others = same.map(|grade| Subject::Answer(grade.student.id.clone(), exercise.clone()));
-        let is_free = |other: &Subject| topics.contains_key(other) || !decided.contains(other);
-        others.filter(|other| other != subject && topics.get(other) == topics.get(subject) && is_free(other)).collect()
+        let is_decided = |other: &Subject| {
+            decided.contains(other) || self.copies_of(other).iter().any(|copy| decided.contains(copy))
+        };
+        let is_free = |other: &Subject| topics.contains_key(other) || !is_decided(other);
+        let own = [self.copies_of(subject), vec![subject.clone()]].concat();
+        others
+            .filter(|other| !own.contains(other) && topics.get(other) == topics.get(subject) && is_free(other))
+            .collect()
     }
 
     fn failure<'a>(&'a self, grade: &'a Grade, subject: &Subject) -> Option<Vec<&'a str>> {
@@ -314,11 +410,12 @@ impl Marker {
         }
 
         let log = &self.book.log;
+        let copies = self.copies_of(subject);
         let is_related = |other: &Subject| match (other, subject) {
             (Subject::File(id) | Subject::Time(id), _) => {
                 files.iter().any(|at| self.evidence().arrivals[*at].copies.contains(id))
             }
-            (Subject::Answer(..), Subject::Answer(..)) => other == subject,
+            (Subject::Answer(..), Subject::Answer(..)) => other == subject || copies.contains(other),
             (_, Subject::Setting(id)) => other.student() == Some(id),
             _ => other.student().is_some() && other.student() == subject.student(),
         };
@@ -326,6 +423,11 @@ impl Marker {
             let mut text = format!("`{}`: {decision}", decision.subject);
             if !decision.comment.is_empty() {
                 text += &format!(": “{}”", decision.comment);
+            }
+            if let (Ruling::Points(given), Subject::Answer(_, id)) = (&decision.ruling, &decision.subject)
+                && let Some(now) = decision.points_by(self.rubric(id)).filter(|now| now != given)
+            {
+                text += &format!(" (now {now}, by the rubric)");
             }
             if decision.signature.edition != self.class.assignment.edition {
                 text += &format!(" (edition {})", decision.signature.edition);

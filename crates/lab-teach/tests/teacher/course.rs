@@ -1,26 +1,29 @@
-//! An assignment in a temporary folder. Replays are simulated: an answer passes its three checks, unless it says `wrong` (none)
-//! or `third` (one).
+//! An assignment in a temporary folder. Replays are simulated: an answer passes its three checks, unless it says `wrong` (none),
+//! `third` (one) or `most` (two).
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Cursor, Write};
 use std::path::{Path, PathBuf};
 
-use classroom::assignment::{Assignment, Exercise, FROZEN};
+use classroom::assignment::Exercise;
 use classroom::grade::Replay;
-use classroom::report::{Decisions, Results};
-use classroom::submission::Intake;
+use classroom::report::{Results, Topic};
+use classroom::sheet::facts::Facts;
 use classroom::{archive, csv};
 use lab::report::CheckReport;
 use lab::{Command, Status};
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::output::{Kind, OutputDir};
 use lab_runner::replay::Replayed;
 use lab_teach::gradebook::Store;
-use lab_teach::grader::download::{Download, Expectation, Pending};
+use lab_teach::grader::download::{Download, Expectation};
 use lab_teach::grader::reports;
 use lab_teach::marking::{Action, Marker};
+
+/// A week after the deadline, when one of the extensions in Moodle's worksheets is still running.
+pub const NOW: &str = "2026-12-27T22:00:00Z";
+const LATE_RULE: &str = "[late]\ncosts = 10\ncloses = \"168h\"\n";
 
 const LAB: &str = r#"format_version = 1
 title = "Own"
@@ -44,9 +47,6 @@ title = "Week 3"
 due = "2026-12-20"
 time_zone = "Europe/Berlin"
 keep = "last"
-[late]
-costs = 10
-closes = "168h"
 [[exercise]]
 id = "restart-never"
 from = "own/restart-never"
@@ -81,12 +81,14 @@ pub fn content() -> Content {
 
 pub struct Course {
     home: tempfile::TempDir,
-    pub decisions: Decisions,
+    has_late_rule: bool,
+    /// The topics that `grade`'s flags accept.
+    pub flags: Vec<Topic>,
 }
 
 impl Course {
     pub fn new() -> Self {
-        let course = Self { home: tempfile::tempdir().unwrap(), decisions: Decisions::default() };
+        let course = Self { home: tempfile::tempdir().unwrap(), has_late_rule: false, flags: Vec::new() };
         course.configure("");
         course.write("secret.txt", "7".repeat(64));
         course.write("exercises/own/lab.toml", LAB);
@@ -95,9 +97,15 @@ impl Course {
         course
     }
 
+    pub fn with_late_rule() -> Self {
+        let course = Self { has_late_rule: true, ..Self::new() };
+        course.configure("");
+        course
+    }
+
     /// Returns a course with Moodle's participants, `worksheet.csv` and `download.zip`.
     pub fn from_moodle(name: &str) -> Self {
-        let course = Self::new();
+        let course = Self::with_late_rule();
         let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/moodle");
         course.write("roster.csv", fs::read(fixtures.join("participants.csv")).unwrap());
         for file in ["worksheet.csv", "download.zip"] {
@@ -107,7 +115,8 @@ impl Course {
     }
 
     pub fn configure(&self, settings: &str) {
-        self.write("assignment.toml", format!("{ASSIGNMENT}{settings}"));
+        let late = if self.has_late_rule { LATE_RULE } else { "" };
+        self.write("assignment.toml", format!("{ASSIGNMENT}{late}{settings}"));
     }
 
     pub fn add_variants(&self) {
@@ -146,66 +155,81 @@ impl Course {
     }
 
     pub fn class(&self) -> Class {
-        let assignment = Assignment::read(&lab_runner::folder::read(self.home.path()).unwrap(), &[]).unwrap();
-        let mut class = Class {
-            folder: self.path(""),
-            any: assignment.edition_of("").unwrap(),
-            assignment,
-            roster: Default::default(),
-            directory: Default::default(),
-            gradebooks: Vec::new(),
-            times: BTreeMap::new(),
-            notes: Vec::new(),
-            inputs: Vec::new(),
-        };
-        for file in ["roster.csv", "worksheet.csv"].map(|name| self.path(name)).iter().filter(|file| file.exists()) {
-            class.add_roster(file).unwrap();
-        }
-        class
+        Class::read(&self.path(""), &content()).unwrap()
     }
 
+    /// Opens a download, together with `worksheet.csv` if there is one.
     pub fn open(&self, path: &str) -> (Class, Download) {
         let mut class = self.class();
-        let download = Download::open(&self.path(path), &mut class, Expectation::default()).unwrap();
+        let worksheet = Some(self.path("worksheet.csv")).filter(|file| file.exists());
+        let expected =
+            Expectation { gradebook: Some(&self.store()), export: worksheet.as_deref(), ..Expectation::default() };
+        let download = Download::open(&self.path(path), &mut class, expected).unwrap();
         (class, download)
     }
 
-    /// Grades a download, and writes the reports.
+    /// Does what `grade` does with a download.
     pub fn grade(&self, path: &str) -> Results {
-        let (class, download) = self.open(path);
-        assert!(!download.is_single);
-        let mut results = self.results(&class, download);
-        let out = OutputDir::open(&self.path("grades"), Kind::Grades, &class.inputs).unwrap();
-        reports::all(&class, &mut results, self.decisions, &out).unwrap();
-        results
+        self.receive(path);
+        let mut marker = self.marker("teacher");
+        marker.accept_all(|matter| self.flags.contains(&matter.topic)).unwrap();
+        marker.write_reports(false).unwrap().1
     }
 
     pub fn store(&self) -> Store {
         Store::open(&self.path(""), None).unwrap()
     }
 
-    /// Adds a download to the gradebook, as `grade` does before it replays anything.
-    pub fn receive(&self, path: &str) {
-        let mut class = Class::read(&self.path(""), &content()).unwrap();
-        let store = self.store();
-        let expected = Expectation { gradebook: Some(&store), ..Expectation::default() };
-        let download = Download::open(&self.path(path), &mut class, expected).unwrap();
-        download.record(&self.path(path), &class, &store, &reports::previous(&self.path("grades"))).unwrap();
+    /// Adds a download to the gradebook, as `grade` does before it replays anything. Returns the warnings.
+    pub fn receive(&self, path: &str) -> String {
+        let (class, download) = self.open(path);
+        self.record(path, &class, &download);
+        download.warnings.concat()
+    }
+
+    pub fn record(&self, path: &str, class: &Class, download: &Download) {
+        download.record(&self.path(path), class, &self.store(), &reports::previous(&self.path("grades"))).unwrap();
+    }
+
+    pub fn hand_in(&self, path: &str, content: impl AsRef<[u8]>) {
+        self.write(path, content);
+        self.receive(path.split('/').next().unwrap());
+    }
+
+    pub fn topics(&self) -> Vec<Topic> {
+        self.marker("teacher").queue().iter().map(|entry| entry.topic).collect()
+    }
+
+    /// Takes all that the other tutor's gradebook has, as a merge does.
+    pub fn pull(&self, other: &Self) {
+        for dir in other.path("gradebook").read_dir().unwrap().flatten().filter(|entry| entry.path().is_dir()) {
+            for file in dir.path().read_dir().unwrap().flatten() {
+                let name = format!("gradebook/{}/{}", dir.file_name().display(), file.file_name().display());
+                if !self.path(&name).exists() {
+                    self.write(&name, fs::read(file.path()).unwrap());
+                }
+            }
+        }
     }
 
     /// Opens the gradebook, and adds the replays that it lacks.
     pub fn marker(&self, author: &str) -> Marker {
         let open = || Marker::open(&self.path(""), None, Some(author), &content()).unwrap();
-        let Marker { class, examined, .. } = open();
+        let marker = open();
+        let Marker { class, examined, .. } = &marker;
         let store = self.store();
         let mut stored = store.replays().unwrap();
+        let mut is_complete = true;
         for index in examined.counted() {
-            for (exercise, commands) in examined.answers(&class, index) {
-                let replayed = Replayed { replay: simulate(exercise, commands), doubt: None };
-                stored.add(&examined.evidence.replay_key(index, &exercise.id), &replayed).unwrap();
+            for (exercise, commands) in examined.answers(class, index) {
+                let key = examined.evidence.replay_key(index, &exercise.id);
+                if stored.get(&key).unwrap().is_none() {
+                    stored.add(&key, &Replayed { replay: simulate(exercise, commands), doubt: None }).unwrap();
+                    is_complete = false;
+                }
             }
         }
-        open()
+        if is_complete { marker } else { open() }.at(NOW.parse().unwrap())
     }
 
     /// Makes a decision, and returns its id.
@@ -218,35 +242,20 @@ impl Course {
         let marker = self.marker("teacher");
         Vec::from_iter(marker.results.class.grades.iter().map(|grade| marker.total(grade))).join(" ")
     }
-
-    pub fn results(&self, class: &Class, download: Download) -> Results {
-        let Class { assignment, any, roster, directory, .. } = class;
-        let uploads = download.pending.into_iter().map(Pending::read);
-        let mut intake = Intake::read(assignment, any, directory, uploads, &download.times, download.is_single);
-        intake.files.extend(download.ignored);
-
-        let mut grades = Vec::new();
-        for submission in intake.submissions.iter().filter(|submission| submission.counts) {
-            let replay = simulate(&any.exercises[0], &submission.sheet.as_ref().unwrap().answers["restart-never"]);
-            grades.push(assignment.grade(any, &assignment.variants(roster), submission, &[replay]));
-        }
-
-        let mut results = Results::new(assignment, any, roster, &intake, grades);
-        if class.folder.join(FROZEN).exists() {
-            results.verify_stamps(assignment, &intake);
-        }
-        download.unfetched.iter().for_each(|(student, why)| results.mark_unfetched(student, why));
-        let (book, links) = class.gradebooks.last().unwrap();
-        results.compare_with(assignment, book, links, self.decisions, "2026-12-27T22:00:00Z".parse().unwrap());
-        results
-    }
 }
 
-fn simulate(exercise: &Exercise, commands: &[Command]) -> Replay {
+pub fn give(points: &str) -> Action {
+    Action::Give(points.into())
+}
+
+pub fn simulate(exercise: &Exercise, commands: &[Command]) -> Replay {
     let passed = match commands.first().map(|command| command.line.as_str()) {
         _ if exercise.checks[0].check.words == "Anything." => 3,
         Some("echo wrong") => 0,
         Some("echo third") => 1,
+        Some("echo most") => 2,
+        // It stands for an answer that depends on chance.
+        Some("echo lucky") if Facts::of(&commands[0]).status.is_none() => 1,
         _ => 3,
     };
     let checks = exercise.checks.iter().enumerate().map(|(at, weighed)| CheckReport {

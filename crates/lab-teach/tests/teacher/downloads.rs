@@ -64,7 +64,8 @@ fn results_of(files: &Files, is_reversed: bool) -> Results {
     if is_reversed {
         download.pending.reverse();
     }
-    course.results(&class, download)
+    course.record("download.zip", &class, &download);
+    course.marker("teacher").results
 }
 
 proptest! {
@@ -159,4 +160,20 @@ fn a_file_that_canvas_renamed_has_both_names() {
     course.write("in/ann_1_8_run-1.sh", "true");
     let Content::Folder(files) = course.open("in").1.pending.remove(0).read().raw.content else { panic!("one file") };
     assert_eq!(files.iter().map(|(name, _)| name).collect::<Vec<_>>(), ["sheet-1.md", "run-1.sh", "run.sh"]);
+}
+
+#[test]
+fn dots_in_a_name_are_part_of_it_and_marks_of_origin_are_no_work() {
+    for roster in ["id\n", "id\nkim\nkim.minsu\nkim.jiwoo\n"] {
+        let course = Course::new();
+        course.write("roster.csv", roster);
+        course.write("in/kim.minsu.md", sheet("", "right"));
+        course.write("in/kim.jiwoo.md", sheet("", "wrong"));
+        course.write("in/kim.jiwoo.md:Zone.Identifier", "[ZoneTransfer]\nZoneId=3\n");
+
+        let results = course.grade("in");
+        let points = ["kim.minsu", "kim.jiwoo"].map(|id| results.class.of(id).unwrap().points.unwrap().to_string());
+        assert_eq!((points.join(" ").as_str(), results.matters()), ("1 0", &[][..]), "{roster}");
+        assert_eq!(results.files.iter().filter(|file| !file.students.is_empty()).count(), 2);
+    }
 }

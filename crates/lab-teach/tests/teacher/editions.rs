@@ -1,13 +1,11 @@
 //! Handing out, changing an assignment afterwards, and verifying the headers of its sheets.
 
-use classroom::report::Results;
-use lab_runner::assignment::Class;
+use classroom::report::Topic;
 use lab_runner::content::Content;
 use lab_teach::assignment::write_handouts;
 use lab_teach::freeze::{self, Adopt, Revision};
-use lab_teach::grader::download::{Download, Expectation};
 
-use crate::course::Course;
+use crate::course::{Course, give, sheet};
 
 fn hand_out(course: &Course) -> Revision {
     let revision = Revision::prepare(&course.path(""), &Content::Embedded, Adopt::Edits).unwrap();
@@ -27,18 +25,8 @@ fn course() -> Course {
     course
 }
 
-fn as_set(course: &Course) -> Class {
-    Class::read(&course.path(""), &Content::Embedded).unwrap()
-}
-
-fn grade(course: &Course) -> Results {
-    let mut class = as_set(course);
-    let download = Download::open(&course.path("in"), &mut class, Expectation::default()).unwrap();
-    course.results(&class, download)
-}
-
 fn assert_asks_about_ben(course: &Course, words: &str) {
-    let results = grade(course);
+    let results = course.grade("in");
     assert!(results.questions.concat().contains(words), "{words}: {:?}", results.questions);
     assert!(results.is_withheld("ben") && !results.is_withheld("ann"));
 }
@@ -46,15 +34,15 @@ fn assert_asks_about_ben(course: &Course, words: &str) {
 #[test]
 fn edits_to_the_tasks_wait_for_adoption_but_points_do_not() {
     let course = course();
-    let values = as_set(&course).assignment.values("ann");
+    let values = course.class().assignment.values("ann");
     course.edit("assignment.toml", "points = 1", "points = 7");
-    assert_eq!(freeze::unadopted_edits(&as_set(&course), &Content::Embedded).unwrap(), None);
+    assert_eq!(freeze::unadopted_edits(&course.class(), &Content::Embedded).unwrap(), None);
 
     course.write("exercises/own/lab.toml", "half an edit");
     course.write("exercises/own/fixtures/new", "");
     course.write("secret.txt", "");
 
-    let class = as_set(&course);
+    let class = course.class();
     assert_eq!(class.assignment.values("ann"), values);
     assert_eq!(class.any.exercises[0].checks.len(), 3);
     assert_eq!(class.any.exercises[0].points.to_string(), "7");
@@ -83,7 +71,7 @@ fn files_are_frozen_byte_for_byte() {
     }
 
     hand_out(&course);
-    assert_eq!(Vec::from_iter(as_set(&course).any.fixtures["own"].iter()), files);
+    assert_eq!(Vec::from_iter(course.class().any.fixtures["own"].iter()), files);
 }
 
 #[test]
@@ -96,7 +84,7 @@ fn a_corrected_check_is_shown_and_earlier_sheets_stay_valid() {
         assert!(change.removed[0].contains(old) && change.added[0].contains(new));
     }
 
-    let results = grade(&course);
+    let results = course.grade("in");
     assert_eq!(results.questions, [""; 0]);
     assert!(results.class.grades.iter().all(|grade| grade.notes.is_empty()));
 }
@@ -114,7 +102,7 @@ fn points_lost_to_a_changed_task_are_a_question_until_the_edition_is_accepted() 
 
         revision.class.assignment.accept_edition(&edition);
         freeze::save(&revision.class).unwrap();
-        assert_eq!(grade(&course).questions, [""; 0]);
+        assert_eq!(course.grade("in").questions, [""; 0]);
     }
 }
 
@@ -129,7 +117,7 @@ fn a_header_that_does_not_fit_is_a_question() {
         let course = course();
         course.edit("in/ben.md", old, new);
         assert_asks_about_ben(&course, words);
-        assert_eq!(grade(&course).variant_of("ben"), "ben");
+        assert_eq!(course.grade("in").variant_of("ben"), "ben");
     }
 }
 
@@ -138,7 +126,7 @@ fn a_pair_is_graded_for_the_handout_that_it_used() {
     let course = course();
     course.edit("in/ben.md", "Student: `ben", "Student: `cam, ben");
 
-    let results = grade(&course);
+    let results = course.grade("in");
     assert_eq!(results.variant_of("cam"), "ben");
     assert_eq!(results.questions, [""; 0]);
 }
@@ -148,11 +136,69 @@ fn a_damaged_or_newer_frozen_copy_is_refused() {
     for (old, new, words) in [
         ("cat b", "cat x", "damaged"),
         ("}", "", "damaged"),
-        ("\"format_version\": 1", "\"format_version\": 2", "newer"),
+        ("\"format_version\": 2", "\"format_version\": 3", "newer"),
     ] {
         let course = course();
         course.edit("frozen.json", old, new);
         let error = Revision::prepare(&course.path(""), &Content::Embedded, Adopt::Book).err().unwrap().to_string();
         assert!(error.contains("frozen.json") && error.contains(words), "{error}");
     }
+}
+
+const QUESTION: &str = "[[question]]\nid = \"why\"\ntext = \"Why did it move?\"\npoints = 2\n";
+
+#[test]
+fn a_written_question_is_frozen_but_its_points_are_not() {
+    let course = Course::new();
+    course.configure(QUESTION);
+    hand_out(&course);
+    let sheet = course.read("handout/week-3/sheet.md").replace("manager1$ ", "manager1$ echo right");
+    course.write("in/ann.md", sheet.replace("{question=why}\n", "{question=why}\nIt was drained."));
+    course.write("in/ben.md", sheet);
+
+    course.configure(&(QUESTION.replace("Why", "Where").replace('2', "3") + &QUESTION.replace("why", "how")));
+    let [question] = &course.class().assignment.questions[..] else { panic!("the new question counts") };
+    assert_eq!((question.text.as_str(), question.points.to_string()), ("Why did it move?", "3".into()));
+    assert!(freeze::unadopted_edits(&course.class(), &Content::Embedded).unwrap().is_some());
+    course.receive("in");
+    course.decide("ann/why", give("3"));
+    assert_eq!(course.totals(), "4 1 0 0 0");
+
+    // Neither of them saw the new question, so its zero isn't theirs.
+    assert_eq!(hand_out(&course).replaced.unwrap().1.len(), 2);
+    assert_eq!(course.topics(), [Topic::Edition; 2]);
+}
+
+#[test]
+fn an_unsolved_exercise_earns_at_most_half_only_if_nobody_had_the_assignment_before() {
+    for (is_graded_first, totals) in [(false, "0.5 0.33 1 0 0"), (true, "0.67 0.33 1 0 0")] {
+        let course = Course::new();
+        for (student, word) in [("ann", "most"), ("ben", "third"), ("cam", "right")] {
+            course.write(&format!("in/{student}.md"), sheet(student, word));
+        }
+        if is_graded_first {
+            course.receive("in");
+        }
+        hand_out(&course);
+        course.receive("in");
+        assert_eq!(course.totals(), totals);
+
+        course.edit("exercises/own/lab.toml", "cat b", "cat d");
+        hand_out(&course);
+        assert_eq!(course.totals(), totals);
+    }
+}
+
+#[test]
+fn a_student_keeps_their_variant_when_their_address_changes() {
+    let course = Course::new();
+    course.write("roster.csv", "name,email\nAnn Oak,oak@example.org\nBen Elm,elm@example.org\n");
+    course.add_variants();
+    hand_out(&course);
+    let before = course.class();
+
+    course.edit("roster.csv", "oak@", "ann@");
+    let after = course.class();
+    assert_eq!(after.roster.students[0].email, "ann@example.org");
+    assert_eq!(after.assignment.values(&after.roster.students[0].id), before.assignment.values("oak@example.org"));
 }

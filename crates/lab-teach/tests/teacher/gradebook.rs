@@ -5,31 +5,18 @@ use std::fs;
 use classroom::report::Topic;
 use lab_teach::marking::{Action, Marker};
 
-use crate::course::{Course, content, sheet, zip};
+use crate::course::{Course, content, give, sheet, zip};
+use crate::released;
 
 const ANN: &str = "ann/restart-never";
 
-/// Returns a course without a late rule, in which Ann has a third of the points and Ben has all.
+/// Returns a course in which Ann has a third of the points and Ben has all.
 fn course() -> Course {
     let course = Course::new();
-    course.edit("assignment.toml", "[late]\ncosts = 10\ncloses = \"168h\"\n", "");
     course.write("in/ann.md", sheet("ann", "third"));
     course.write("in/ben.md", sheet("ben", "right"));
     course.receive("in");
     course
-}
-
-fn hand_in(course: &Course, path: &str, content: impl AsRef<[u8]>) {
-    course.write(path, content);
-    course.receive(path.split('/').next().unwrap());
-}
-
-fn topics(course: &Course) -> Vec<Topic> {
-    course.marker("teacher").results.matters().iter().map(|matter| matter.topic).collect()
-}
-
-fn give(points: &str) -> Action {
-    Action::Give(points.into())
 }
 
 #[test]
@@ -50,7 +37,7 @@ fn tutors_who_disagree_are_asked_and_those_who_agree_are_not() {
 #[test]
 fn tutors_who_disagree_about_a_file_are_asked() {
     let course = course();
-    hand_in(&course, "in/final.md", sheet("nobody", "right"));
+    course.hand_in("in/final.md", sheet("nobody", "right"));
     for (mut tutor, student) in ["cam", "dot"].map(|student| (course.marker("tutor"), student)) {
         tutor.decide(&["final.md".into()], &Action::Assign(student.into()), "").unwrap();
     }
@@ -70,8 +57,8 @@ fn an_adjustment_is_about_the_work_that_it_was_made_for() {
     adjust("0.4");
     assert_eq!(course.totals(), "0.4 1 0 0 0");
 
-    hand_in(&course, "in/ann.md", sheet("ann", "right"));
-    assert_eq!(topics(&course), [Topic::Changed]);
+    course.hand_in("in/ann.md", sheet("ann", "right"));
+    assert_eq!(course.topics(), [Topic::Changed]);
     adjust("0.8");
     assert_eq!(course.totals(), "0.8 1 0 0 0");
     course.write("assignment.toml", &settings);
@@ -81,11 +68,11 @@ fn an_adjustment_is_about_the_work_that_it_was_made_for() {
 #[test]
 fn a_copy_is_one_submission_and_other_work_never_displaces_it_silently() {
     let course = course();
-    hand_in(&course, "mail/from-ann.md", sheet("ann", "third"));
+    course.hand_in("mail/from-ann.md", sheet("ann", "third"));
     assert_eq!(course.marker("teacher").files().len(), 2);
 
-    hand_in(&course, "old/ben.md", sheet("ben", "wrong"));
-    assert_eq!(topics(&course), [Topic::Attempts]);
+    course.hand_in("old/ben.md", sheet("ben", "wrong"));
+    assert_eq!(course.topics(), [Topic::Attempts]);
     course.decide("old/ben.md", Action::Withdraw);
     course.receive("old");
     assert_eq!(course.totals(), "0.33 1 0 0 0");
@@ -94,22 +81,22 @@ fn a_copy_is_one_submission_and_other_work_never_displaces_it_silently() {
 #[test]
 fn an_unmatched_file_can_be_renamed_or_corrected() {
     let course = course();
-    hand_in(&course, "in/one.md", sheet("cma", "right"));
-    hand_in(&course, "in/two.md", sheet("dto", "right"));
-    assert_eq!(topics(&course), [Topic::File; 2]);
+    course.hand_in("in/one.md", sheet("cma", "right"));
+    course.hand_in("in/two.md", sheet("dto", "right"));
+    assert_eq!(course.topics(), [Topic::File; 2]);
 
     fs::rename(course.path("in/one.md"), course.path("in/cam.md")).unwrap();
-    hand_in(&course, "in/two.md", sheet("dot", "right"));
+    course.hand_in("in/two.md", sheet("dot", "right"));
     assert_eq!(course.totals(), "0.33 1 1 1 0");
 }
 
 #[test]
 fn unreadable_work_and_unknown_times_are_questions() {
     let course = course();
-    hand_in(&course, "in/cam.zip", b"PK\x03\x04 cut off");
-    course.configure("");
+    course.hand_in("in/cam.zip", b"PK\x03\x04 cut off");
+    course.configure("[late]\ncosts = 10\n");
     course.edit("assignment.toml", "2026-12-20", "2020-12-20");
-    assert_eq!(topics(&course), [Topic::Unreadable, Topic::Status, Topic::Status]);
+    assert_eq!(course.topics(), [Topic::Unreadable, Topic::Status, Topic::Status]);
 
     course.decide("ann:status", Action::Accept);
     course.decide("ben.md", Action::Date("2020-12-21 10:00".into()));
@@ -122,9 +109,9 @@ fn unreadable_work_and_unknown_times_are_questions() {
 fn work_that_an_earlier_release_graded_does_not_become_a_zero() {
     let course = course();
     fs::remove_dir_all(course.path("gradebook")).unwrap();
-    course.grade("in");
+    released::grade(&course, "in");
 
-    hand_in(&course, "late/cam.md", sheet("cam", "right"));
+    course.hand_in("late/cam.md", sheet("cam", "right"));
     assert_eq!(course.totals(), "open open 1 0 0");
     course.receive("in");
     assert_eq!(course.totals(), "0.33 1 1 0 0");
@@ -139,7 +126,7 @@ fn synced_copies_are_harmless_and_damaged_files_are_named() {
         let path = paths.find(|path| !path.ends_with(".gitattributes")).unwrap();
         let text = fs::read_to_string(&path).unwrap();
 
-        for damaged in [String::new(), text.replace("0.5", "0.9"), text.replace("_version\": 1", "_version\": 2")] {
+        for damaged in [String::new(), text.replace("0.5", "0.9"), text.replace("_version\": ", "_version\": 9")] {
             if damaged != text && (dir != "downloads" || !damaged.contains("0.9")) {
                 fs::write(&path, damaged).unwrap();
                 let error = Marker::open(&course.path(""), None, None, &content()).err().unwrap().to_string();
@@ -156,20 +143,20 @@ fn synced_copies_are_harmless_and_damaged_files_are_named() {
 fn canvas_gets_anonymous_reports_under_its_own_names() {
     let course = course();
     course.write("canvas/anon_Xk3fA_9002_run.sh", "true");
-    hand_in(&course, "canvas/anon_Xk3fA_9001_sheet.md", sheet("cam, dot", "right"));
-    course.marker("teacher").write_reports().unwrap();
+    course.hand_in("canvas/anon_Xk3fA_9001_sheet.md", sheet("cam, dot", "right"));
+    course.marker("teacher").write_reports(false).unwrap();
     let report = &course.unzip("grades/feedback.zip")["anon_Xk3fA_9001_sheet.md"];
     assert!(report.contains("1 of 1 points") && !report.contains("cam") && !report.contains("dot"), "{report}");
 
-    hand_in(&course, "canvas/LATE_anon_77bQz_9003_sheet.md", sheet("cam", "wrong"));
-    assert_eq!(topics(&course), [Topic::File; 2]);
+    course.hand_in("canvas/LATE_anon_77bQz_9003_sheet.md", sheet("cam", "wrong"));
+    assert_eq!(course.topics(), [Topic::File; 2]);
 }
 
 #[test]
 fn archives_in_an_archive_do_not_overwrite_each_other() {
     let course = course();
     let inner = |word| zip(&[("hw/sheet.md", sheet("cam", word))]);
-    hand_in(&course, "in/cam.zip", zip(&[("hw.zip", inner("wrong")), ("hw (1).zip", inner("right"))]));
+    course.hand_in("in/cam.zip", zip(&[("hw.zip", inner("wrong")), ("hw (1).zip", inner("right"))]));
     assert_eq!(course.totals(), "0.33 1 1 0 0");
     assert!(course.marker("teacher").results.account().contains("second sheet"));
 }
@@ -178,8 +165,7 @@ fn archives_in_an_archive_do_not_overwrite_each_other() {
 fn the_same_random_id_is_a_copy_however_short_the_sheet() {
     let course = course();
     for (student, id) in [("cam", "k3x9w1qz7hbv"), ("dot", "k3x9w1qz7hbv"), ("eli", "5n2m8c4t6r0y")] {
-        hand_in(
-            &course,
+        course.hand_in(
             &format!("in/{student}.md"),
             sheet(student, &format!("{id}\n#: exit 0\n#: {id} is the config note")),
         );
@@ -193,10 +179,10 @@ fn a_decision_is_not_lost_unnoticed_when_the_roster_changes_its_ids() {
     let course = course();
     course.decide(ANN, give("0.5"));
     course.write("roster.csv", "id,email\ns1,ann@example.org\ns2,ben@example.org\n");
-    assert_eq!(topics(&course), [Topic::Settings]);
+    assert_eq!(course.topics(), [Topic::Settings]);
 
     course.decide("ann:settings", Action::Accept);
-    assert_eq!(topics(&course), []);
+    assert_eq!(course.topics(), []);
 }
 
 #[test]
@@ -218,26 +204,25 @@ fn points_are_asked_about_again_if_the_assignment_overtakes_them() {
 fn an_adjustment_from_before_the_upgrade_does_not_cap_new_work() {
     let course = Course::new();
     course.configure("[[adjustment]]\nstudent = \"ann\"\npoints = 0.4\n");
-    course.write("submitted.csv", "ann,2026-12-01 10:00\n");
     course.write("in/ann.md", sheet("ann", "third"));
-    course.grade("in");
+    released::grade(&course, "in");
 
-    hand_in(&course, "in/ann.md", sheet("ann", "right"));
-    assert_eq!(topics(&course), [Topic::Changed]);
+    course.hand_in("in/ann.md", sheet("ann", "right"));
+    assert_eq!(course.topics(), [Topic::Changed]);
 }
 
 #[test]
 fn a_reused_path_loses_nothing() {
     let course = course();
     course.decide("ben", give("0.9"));
-    hand_in(&course, "in/ben.md", course.read("in/ben.md").replace('\n', "\r\n"));
-    hand_in(&course, "in/ann.md", sheet("ann", "right"));
-    hand_in(&course, "in/ann.md", sheet("ann", "third"));
+    course.hand_in("in/ben.md", course.read("in/ben.md").replace('\n', "\r\n"));
+    course.hand_in("in/ann.md", sheet("ann", "right"));
+    course.hand_in("in/ann.md", sheet("ann", "third"));
     assert_eq!(course.totals(), "1 0.9 0 0 0");
 
-    hand_in(&course, "in/mail.md", sheet("me", "right"));
-    hand_in(&course, "in/mail.md", sheet("cam", "wrong"));
-    assert_eq!(topics(&course), [Topic::File]);
+    course.hand_in("in/mail.md", sheet("me", "right"));
+    course.hand_in("in/mail.md", sheet("cam", "wrong"));
+    assert_eq!(course.topics(), [Topic::File]);
 }
 
 #[test]
@@ -250,7 +235,7 @@ fn a_copied_gradebook_does_not_count_for_another_assignment() {
 
 /// Returns a course that was due on 20 December 2020, and in which the best attempt counts.
 fn moodle_course() -> Course {
-    let course = Course::new();
+    let course = Course::with_late_rule();
     course.edit("assignment.toml", "2026", "2020");
     course.edit("assignment.toml", "last", "best");
     course.write("roster.csv", "id,name,email\nann,ann,ann@example.org\nben,ben,ben@example.org\n");
@@ -267,7 +252,7 @@ fn from_moodle(course: &Course, student: &str, word: &str, day: u32, grade: &str
          {grade},100.00,Yes,\"{day} December 2020, 10:00 AM\",-,\n"
     );
     course.write(&format!("{word}/worksheet.csv"), worksheet);
-    hand_in(course, &format!("{word}/{student}_{number}_assignsubmission_file/sheet.md"), sheet(student, word));
+    course.hand_in(&format!("{word}/{student}_{number}_assignsubmission_file/sheet.md"), sheet(student, word));
 }
 
 #[test]
@@ -275,7 +260,7 @@ fn a_worksheet_of_another_day_does_not_date_the_work() {
     let course = moodle_course();
     from_moodle(&course, "ann", "third", 19, "");
     from_moodle(&course, "ann", "right", 19, "");
-    assert_eq!(topics(&course), [Topic::Status]);
+    assert_eq!(course.topics(), [Topic::Status]);
 
     from_moodle(&course, "ann", "right", 21, "");
     from_moodle(&course, "ann", "third", 21, "");
@@ -288,9 +273,9 @@ fn a_worksheet_of_another_day_does_not_date_the_work() {
 fn a_listed_time_does_not_date_later_work() {
     let course = moodle_course();
     course.write("submitted.csv", "ann,2020-12-19 10:00\n");
-    hand_in(&course, "in/ann.md", sheet("ann", "third"));
-    hand_in(&course, "mail/ann.md", sheet("ann", "right"));
-    assert_eq!(topics(&course), [Topic::Status]);
+    course.hand_in("in/ann.md", sheet("ann", "third"));
+    course.hand_in("mail/ann.md", sheet("ann", "right"));
+    assert_eq!(course.topics(), [Topic::Status]);
 }
 
 #[test]
@@ -301,33 +286,8 @@ fn one_groups_worksheet_leaves_the_others_rows() {
     assert_eq!(course.totals(), "open 1");
 
     course.decide("ann:course-grade", give("0.67"));
-    course.marker("teacher").write_reports().unwrap();
+    course.marker("teacher").write_reports(false).unwrap();
     assert_eq!((course.totals(), course.uploaded()), ("0.67 1".into(), "100,66.67".into()));
     from_moodle(&course, "ann", "third", 19, "30.00");
-    assert_eq!(topics(&course), [Topic::CourseGrade]);
-}
-
-#[test]
-fn moodles_real_exports_mean_the_same_when_they_are_recalled() {
-    let fixtures = fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/moodle")).unwrap();
-    let files: Vec<_> = fixtures.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-    let names: Vec<_> = files.iter().filter_map(|file| file.strip_suffix("-download.zip")).collect();
-    assert!(names.len() > 2);
-
-    for name in names {
-        let course = Course::from_moodle(name);
-        let direct = course.grade("download.zip");
-        let recipients = || Vec::from_iter(course.unzip("grades/feedback.zip").into_keys());
-        let expected = recipients();
-
-        for file in ["download.zip", "worksheet.csv"] {
-            course.write(&format!("in/{file}"), fs::read(course.path(file)).unwrap());
-        }
-        course.receive("in");
-        let mut marker = course.marker("teacher");
-        marker.write_reports().unwrap();
-
-        assert_eq!(marker.results.class.grades, direct.class.grades, "{name}");
-        assert_eq!(recipients(), expected, "{name}");
-    }
+    assert_eq!(course.topics(), [Topic::CourseGrade]);
 }

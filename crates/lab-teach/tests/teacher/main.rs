@@ -3,10 +3,15 @@
 #![allow(clippy::unwrap_used)]
 
 mod course;
+mod decisions;
 mod downloads;
 mod editions;
 mod gradebook;
 mod moodle;
+mod publishing;
+mod released;
 mod reports;
 mod repositories;
+mod table;
 mod term;
+mod tutors;

@@ -1,8 +1,16 @@
 //! What Moodle's own exports say about dates, statuses, grades, groups and anonymous participants.
 
+use classroom::report::Topic;
 use lab_teach::assignment::write_handouts;
 
 use crate::course::{Course, sheet};
+
+/// Returns the course `a`, in which the teacher has given Bob the grade that a tutor entered. He answered another exercise.
+fn with_bobs_total() -> Course {
+    let course = Course::from_moodle("a");
+    course.configure("[[adjustment]]\nstudent = \"bob@example.org\"\npoints = 0.8\n");
+    course
+}
 
 #[test]
 fn extensions_overrides_and_a_tutors_grade_count() {
@@ -22,7 +30,7 @@ fn extensions_overrides_and_a_tutors_grade_count() {
         assert!(!course.unzip("grades/feedback.zip").keys().any(|path| path.contains(bobs_participant_number)));
     }
 
-    course.decisions.overwrite = true;
+    course.flags.push(Topic::CourseGrade);
     course.grade("download.zip");
     assert_eq!(course.uploaded(), "100,100,100,70,100,100,,0");
     assert!(course.read("grades/moodle.csv").contains("Oral exam by the TA: fine.<p>1 of 1 points"));
@@ -48,15 +56,16 @@ fn a_regrade_replaces_swarmlabs_own_grade_and_comment() {
 
 #[test]
 fn a_status_in_another_language_is_a_question() {
-    let mut course = Course::from_moodle("a");
+    let mut course = with_bobs_total();
     course.edit("worksheet.csv", "Extension granted until", "Lisäaikaa myönnetty");
     course.edit("worksheet.csv", "Status", "Tila");
     course.edit("worksheet.csv", "Due date", "Määräpäivä");
-    assert!(course.grade("download.zip").questions[0].contains("Lisäaikaa"));
+    let questions = course.grade("download.zip").questions;
+    assert!(questions[0].contains("Lisäaikaa"), "{questions:?}");
     assert_eq!(course.uploaded(), "100,80.00,,70,100,100,,0");
 
-    course.decisions.ignore_status = true;
-    assert!(course.grade("download.zip").questions.is_empty());
+    course.flags.push(Topic::Status);
+    assert_eq!(course.grade("download.zip").questions, [""; 0]);
     assert_eq!(course.uploaded(), "100,80.00,70,70,100,100,0,0");
 }
 
@@ -80,13 +89,13 @@ fn a_date_that_is_missing_or_disagrees_with_the_assignment_is_a_question() {
         // The fourth student's work is in the download, but not in the worksheet.
         (&late_work, &no_work, "doesn't show the work", "100,80.00,100,,100,100,,0"),
     ] {
-        let mut course = Course::from_moodle("a");
+        let mut course = with_bobs_total();
         course.edit("worksheet.csv", old, new);
         assert!(course.grade("download.zip").questions.concat().contains(question), "{old}");
         assert_eq!(course.uploaded(), uploaded);
 
-        course.decisions.ignore_status = true;
-        assert!(course.grade("download.zip").questions.is_empty());
+        course.flags.push(Topic::Status);
+        assert_eq!(course.grade("download.zip").questions, [""; 0]);
     }
 }
 
@@ -96,8 +105,8 @@ fn drafts_are_a_question_and_online_text_is_read() {
     assert!(course.grade("download.zip").questions[0].contains("--accept-drafts"));
     assert_eq!(course.uploaded(), ",0,,0,,0,0,0");
 
-    course.decisions.accept_drafts = true;
-    assert!(course.grade("download.zip").questions.is_empty());
+    course.flags.push(Topic::Draft);
+    assert_eq!(course.grade("download.zip").questions, [""; 0]);
     assert_eq!(course.uploaded(), "1000,0,1000,0,1000,0,0,0");
 }
 
@@ -174,7 +183,8 @@ fn a_grade_is_rounded_once_and_work_missing_from_the_download_is_a_question() {
 fn personal_handouts_state_the_late_rule_and_become_feedback_files() {
     let course = Course::from_moodle("a");
     course.add_variants();
-    let class = course.class();
+    let mut class = course.class();
+    class.add_roster(&course.path("worksheet.csv")).unwrap();
     write_handouts(&class, None, &course.path("out")).unwrap();
 
     let ada = format!("out/{}", class.roster.find("ada@example.org").unwrap().file_name());

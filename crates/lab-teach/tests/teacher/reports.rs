@@ -16,7 +16,7 @@ fn a_report_explains_a_known_mistake() {
 
 #[test]
 fn a_total_replaces_the_late_penalty_and_an_exercises_points_do_not() {
-    let course = Course::new();
+    let course = Course::with_late_rule();
     course.write("in/ann.md", sheet("ann", "right"));
     course.write("in/ben.md", sheet("ben", "right"));
     course.write("submitted.csv", "ann,2026-12-22 10:00\nben,2027-02-01 10:00\n");
@@ -81,4 +81,11 @@ fn a_roster_with_too_many_lines_or_cells_is_refused() {
         let error = Gradebook::read("roster.csv", text.as_bytes(), &Default::default()).unwrap_err();
         assert!(error.found.contains("2000000 cells"), "{error}");
     }
+}
+
+#[test]
+fn a_roster_with_conflict_markers_is_refused() {
+    let text = "id\nann\n<<<<<<< HEAD\nben\n=======\ncam\n>>>>>>> tutor\n";
+    let error = Gradebook::read("roster.csv", text.as_bytes(), &Default::default()).unwrap_err();
+    assert_eq!((error.line, error.found.as_str()), (3, "an unfinished merge"));
 }

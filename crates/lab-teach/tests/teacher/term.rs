@@ -39,7 +39,7 @@ fn file_name((student, version): Work) -> String {
 
 impl Week {
     fn new(random: &mut Rng, keeps_last: bool) -> Self {
-        let course = Course::new();
+        let course = Course::with_late_rule();
         course.edit("assignment.toml", "last", if keeps_last { "last" } else { "best" });
         let answers: Vec<_> = (0..STUDENTS.len() * VERSIONS).map(|_| random.choice(ANSWERS).unwrap()).collect();
 

@@ -50,8 +50,14 @@ fn fenced<'t>(lines: &[&'t str]) -> Vec<Fenced<'t>> {
         // A block that lacks its closing fence ends where the next answer begins.
         let closes = |line: &&str| line.trim_end().trim_start_matches('`').is_empty();
         let opens = |line: &&str| line.contains("{step=") || line.contains("{question=");
-        let length =
+        let mut length =
             lines[at..].iter().take_while(|line| !line.starts_with(fence) || !(closes(line) || opens(line))).count();
+        // An answer in words may quote a code block, so it goes on to the last fence of its section.
+        if info.contains("{question=") && lines.get(at + length).is_some_and(closes) {
+            let section = lines[at + length..].iter().take_while(|line| !line.starts_with("## ") && !opens(line));
+            let fences = section.enumerate().filter(|(_, line)| line.starts_with(fence) && closes(line));
+            length += fences.last().map_or(0, |(offset, _)| offset);
+        }
         let end = at + length + usize::from(lines.get(at + length).is_some_and(closes));
         blocks.push(Fenced { info, body: at..at + length, end });
         at = end;
@@ -131,8 +137,11 @@ impl Prose {
                     prose.lines.push((line.to_owned(), follows_answer));
                 }
             }
+            let is_answer = block.info.contains("{step=") || block.info.contains("{question=");
+            let quoted = lines.get(block.body).filter(|_| follows_answer && !is_answer).unwrap_or_default();
+            prose.lines.extend(quoted.iter().map(|line| ((*line).to_owned(), true)));
             from = block.end;
-            follows_answer |= block.info.contains("{step=") || block.info.contains("{question=");
+            follows_answer |= is_answer;
         }
         prose
     }
@@ -179,6 +188,7 @@ fn pairs(text: &str) -> impl Iterator<Item = (&str, &str)> {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
 
     const BLANK: &str = "- Student: ada\n\n## 1. Scale\n\nScale the service teapot to ten replicas.\n\n```console {step=a}\n```\n\n\
@@ -196,6 +206,17 @@ mod tests {
             assert_eq!(without_answers(&sheet).trim(), without_answers(BLANK).trim());
             assert!(Prose::read(&answer).lines.len() <= answer.lines().count());
         }
+    }
+
+    #[test]
+    fn a_code_block_does_not_end_an_answer_or_hide_a_message() {
+        for quote in ["```\nworker1 Down\n```", "```console\nmanager1$ ls\n```"] {
+            let answer = format!("I listed them:\n{quote}\nSo it's down.");
+            let prose = Prose::read(&BLANK.replace("why}\n", &format!("why}}\n{answer}")));
+            assert_eq!((&prose.answers["why"], prose.lines.last().unwrap().0.as_str()), (&answer, "Why?"));
+        }
+        let sheet = BLANK.replace("a}\n```\n", "a}\n```\nIt said:\n```\nno such node\n```\n");
+        assert!(Prose::read(&sheet).message(&[], None).starts_with("It said:\nno such node"));
     }
 
     #[test]

@@ -2,7 +2,8 @@
 //!
 //! Each exercise has its own cluster, so there is one [`Lab`] for each. They differ only in their IDs and nodes, and share their progress.
 
-use classroom::assignment::Exercise;
+use classroom::assignment::{Exercise, Question};
+use classroom::sheet::{self, prose::Written};
 use lab::{Lab, Step};
 
 use super::Homework;
@@ -31,7 +32,19 @@ impl Homework {
 
     /// Returns what takes the place of the lab's chapter.
     pub fn text(&self) -> String {
-        self.introduction() + &BLOCK.repeat(self.exercises().len())
+        self.introduction() + &BLOCK.repeat(self.exercises().len()) + &self.written_questions()
+    }
+
+    fn written_questions(&self) -> String {
+        let sheet = std::fs::read(self.folder.join(sheet::FILE)).unwrap_or_default();
+        let mut questions = sheet::prose::written(&classroom::decode(sheet::FILE, &sheet).unwrap_or_default());
+        questions.retain(|question| question.id != Question::MESSAGE);
+
+        let section = |question: &Written| {
+            let state = if question.answer.is_empty() { "Write your answer" } else { "Your answer is" };
+            format!("{}\n\n*{state} in the block `{}` of {}.*\n\n", question.prompt.trim(), question.id, sheet::FILE)
+        };
+        questions.iter().map(section).collect()
     }
 
     fn introduction(&self) -> String {
@@ -53,6 +66,7 @@ impl Homework {
             points: exercise.points.in_hundredths().div_ceil(100),
             needs: Vec::new(),
             solution: Vec::new(),
+            checks: exercise.checks.iter().filter(|one| !one.hidden).map(|one| one.check.clone()).collect(),
             ..exercise.step().clone()
         };
 

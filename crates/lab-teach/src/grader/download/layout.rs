@@ -33,7 +33,7 @@ impl Owner {
         }
 
         let student = first_id(&class.directory.identify(name), class);
-        let stem = name.split('.').next().unwrap_or(name);
+        let stem = classroom::stem(name);
         let is_exact = [name, stem].iter().any(|text| class.directory.find(text) != Match::Nobody);
         match (Label::parse(name), student) {
             // Any name with two numbers looks like one of Canvas's.
@@ -191,5 +191,5 @@ pub fn has_sheet(folder: &Node) -> bool {
 }
 
 pub fn is_clutter(name: &str) -> bool {
-    name.starts_with(['.', '~']) || ["__MACOSX", "Thumbs.db", "desktop.ini"].contains(&name)
+    name.starts_with(['.', '~']) || classroom::is_junk(name)
 }

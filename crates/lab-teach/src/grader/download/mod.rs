@@ -6,6 +6,7 @@
 //! ```
 
 mod anonymous;
+mod exports;
 mod layout;
 mod listing;
 mod metadata;
@@ -15,7 +16,7 @@ mod record;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use classroom::course::{Label, Match, System, read_time};
 use classroom::marking::Arrival;
@@ -26,6 +27,7 @@ use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 
 use crate::gradebook::{self, Store};
+use exports::{Export, History};
 use layout::{Owner, Place, Survey, has_sheet};
 use listing::{Listing, Location};
 use metadata::{Index, Metadata, Source};
@@ -52,8 +54,8 @@ pub struct Download {
     pub arrivals: Vec<Arrival>,
     /// The students whose work was graded before there was a gradebook.
     pub graded_earlier: BTreeSet<String>,
-    /// The name and content of each of the course system's exports that came with it.
-    exports: Vec<(String, Vec<u8>)>,
+    /// The course system's exports that came with it.
+    exports: Vec<Export>,
 }
 
 /// One attempt. Reading on demand avoids holding all submissions in memory at once.
@@ -103,6 +105,17 @@ impl Pending {
         upload
     }
 
+    /// Returns where the gradebook has its files.
+    pub fn stored(&self) -> StoredUpload {
+        let on_disk = |(name, node): &(String, Node)| {
+            if let Node::Disk(path) = node { Some((name.clone(), path.clone())) } else { None }
+        };
+        StoredUpload {
+            name: self.name.clone(),
+            files: self.files.iter().filter(|_| self.is_recorded).filter_map(on_disk).collect(),
+        }
+    }
+
     fn top_entry(&self) -> &str {
         self.name.split('/').next().unwrap_or_default()
     }
@@ -125,6 +138,21 @@ impl Pending {
     fn listed_time(&self, index: &mut Index, class: &Class) -> Option<Timestamp> {
         let ids: Vec<&str> = positions(&self.named).iter().map(|at| class.roster.students[*at].id.as_str()).collect();
         index.time(&[&self.name, self.top_entry()], &ids)
+    }
+}
+
+/// A submission in the gradebook.
+pub struct StoredUpload {
+    name: String,
+    files: Vec<(String, PathBuf)>,
+}
+
+impl StoredUpload {
+    /// Reads all that the student added to the handout.
+    pub fn files(&self) -> classroom::Files {
+        let files = self.files.iter().map(|(name, path)| (name.clone(), Node::Disk(path.clone()))).collect();
+        let pending = Pending { name: self.name.clone(), files, is_recorded: true, ..Pending::default() };
+        classroom::submission::files_of(pending.read().raw)
     }
 }
 
@@ -160,15 +188,9 @@ impl Download {
             root = root.without(inside);
         }
 
-        let mut exports = Vec::new();
-        if let Some(file) = expected.export {
-            let bytes = class.read_roster(file)?;
-            record::add_export(class.parse_roster(file, &bytes)?, expected.gradebook, class)?;
-            // Later runs need it only for the upload, or as the roster.
-            if class.gradebooks.len() == 1 || class.gradebooks.last().is_some_and(|(book, _)| book.system().is_some()) {
-                exports.push((file.file_name().unwrap_or_default().to_string_lossy().into_owned(), bytes));
-            }
-        }
+        let mut history = History::open(expected.gradebook, class)?;
+        let mut exports =
+            Vec::from_iter(expected.export.map(|file| add_export(file, &mut history, class)).transpose()?.flatten());
         let gradescope = metadata::gradescope_run(&path);
         let mut listing = Listing::default();
 
@@ -176,11 +198,11 @@ impl Download {
         let mut children = (*root.children()).clone();
         let is_class_folder = gradescope.is_none() && root.is_folder() && !is_one_folder(&name, &root, class, expected);
         if is_class_folder {
-            exports.extend(take_gradebooks(&mut children, class, expected.gradebook, &mut listing.ignored)?);
+            exports.extend(take_gradebooks(&mut children, class, &mut history, &mut listing.ignored)?);
         }
         let fresh_books = class.gradebooks.len();
-        if let Some(store) = expected.gradebook.filter(|_| exports.is_empty()) {
-            record::add_exports(store, class)?;
+        if exports.is_empty() {
+            history.add_latest(class)?;
         }
         read_own_times(&mut listing.index, class)?;
 
@@ -210,8 +232,22 @@ impl Download {
         }
 
         download.exports = exports;
+        download.warnings.append(&mut history.warnings);
         download.link(class, class.gradebooks.len() == fresh_books);
         Ok(download)
+    }
+
+    /// Returns a download that has only the course system's export `file`, and adds that to `class`.
+    pub fn of_export(file: &Path, class: &mut Class, store: &Store) -> Result<Self, CliError> {
+        let mut history = History::open(Some(store), class)?;
+        let export = add_export(file, &mut history, class)?;
+        if class.gradebooks.last().is_none_or(|(book, _)| book.system().is_none()) {
+            return Err(CliError::usage(format!(
+                "{} is no export of Moodle, Canvas or Blackboard; pass the file with its columns unchanged",
+                file.display()
+            )));
+        }
+        Ok(Self { exports: export.into_iter().collect(), warnings: history.warnings, ..Self::default() })
     }
 
     /// Matches Moodle's worksheet to the work, and adopts its deadlines.
@@ -277,6 +313,16 @@ impl Download {
     }
 }
 
+/// Adds an export to `class`. Returns it if later runs need it: for the upload, or as the roster.
+fn add_export(file: &Path, history: &mut History<'_>, class: &mut Class) -> Result<Option<Export>, CliError> {
+    let name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let export = Export::new(name, class.read_roster(file)?, Some(file));
+    history.add(class.parse_roster(file, &export.bytes)?, &export, class)?;
+    let is_needed =
+        class.gradebooks.len() == 1 || class.gradebooks.last().is_some_and(|(book, _)| book.system().is_some());
+    Ok(is_needed.then_some(export))
+}
+
 fn read_own_times(index: &mut Index, class: &Class) -> Result<(), CliError> {
     index.read(Source::Assignment, "", &[(TIMES.to_owned(), Node::Disk(class.folder.join(TIMES)))].into(), class)
 }
@@ -301,28 +347,30 @@ pub fn unused_time(name: &str) -> String {
     format!("{TIMES} lists `{}`, which matches no submission", name.escape_debug())
 }
 
-/// Moves the course system's exports that lie beside the submissions to `class`, and returns their names and contents.
+/// Moves the course system's exports that lie beside the submissions to `class`, and returns them.
 fn take_gradebooks(
     children: &mut Children,
     class: &mut Class,
-    store: Option<&Store>,
+    history: &mut History<'_>,
     ignored: &mut Vec<FileRecord>,
-) -> Result<Vec<(String, Vec<u8>)>, CliError> {
+) -> Result<Vec<Export>, CliError> {
     let mut exports = Vec::new();
     let is_table = |name: &&String| {
         has_extension(name, &["csv", "xlsx", "xls", "tsv"]) && *name != TIMES && Label::parse(name).is_none()
     };
     for name in children.keys().filter(is_table).cloned().collect::<Vec<_>>() {
-        let is_students = class.directory.find(name.split('.').next().unwrap_or_default()) != Match::Nobody;
+        let is_students = class.directory.find(classroom::stem(&name)) != Match::Nobody;
         if let Entry::File(bytes) = children[&name].read(limits::ROSTER_BYTES)
             && let Ok(book) = classroom::course::Gradebook::read(&name, &bytes, &Default::default())
             && book.system().is_some()
             && !is_students
         {
-            record::add_export(book, store, class)?;
+            let path = if let Node::Disk(path) = &children[&name] { Some(path.as_path()) } else { None };
+            let export = Export::new(name.clone(), bytes, path);
+            history.add(book, &export, class)?;
             children.remove(&name);
             ignored.push(FileRecord::ignored(&name, "it was read as the course system's list of students"));
-            exports.push((name, bytes));
+            exports.push(export);
         }
     }
     Ok(exports)

@@ -12,6 +12,7 @@ use lab_runner::assignment::Class;
 use lab_runner::digest::key;
 use lab_runner::error::CliError;
 
+use super::exports::History;
 use super::metadata::Index;
 use super::record::{self, Receipt, Record, Stored};
 use super::tree::Node;
@@ -34,7 +35,7 @@ struct Work {
 impl Download {
     /// Gives `class` the course system's latest exports in the gradebook.
     pub fn recall_exports(class: &mut Class, store: &Store) -> Result<(), CliError> {
-        record::add_exports(store, class)
+        History::open(Some(store), class)?.add_latest(class)
     }
 
     /// Lists all work in the gradebook, as the roster and the decisions now attribute it.

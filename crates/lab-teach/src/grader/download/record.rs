@@ -1,9 +1,9 @@
 //! Records what a download held. A record has only facts; whose work a file is follows from the roster of the day.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
-use classroom::course::{Enrolled, Gradebook};
+use classroom::Student;
 use classroom::report::Previous;
 use classroom::submission::{Entry, FileRecord};
 use jiff::Timestamp;
@@ -31,6 +31,12 @@ pub(super) struct Record {
     pub unfetched: BTreeMap<String, String>,
     /// The name and digest of each of the course system's exports that came with it.
     pub exports: Vec<(String, String)>,
+    /// When each of those was saved. Release 0.4.0 didn't record that, or the students.
+    #[serde(default)]
+    pub made: Vec<String>,
+    /// The roster of that day.
+    #[serde(default)]
+    pub students: Vec<Student>,
     /// A digest of the roster, if that is such an export too.
     pub roster: String,
     /// The students who had work in the reports before there was a gradebook.
@@ -76,63 +82,10 @@ pub(super) fn all(store: &Store, class: &Class) -> Result<Vec<Record>, CliError>
     Ok(records)
 }
 
-/// Gives `class` the latest exports in the gradebook, unless a newer one has become the roster.
-pub(super) fn add_exports(store: &Store, class: &mut Class) -> Result<(), CliError> {
-    let Some(record) = all(store, class)?.into_iter().rfind(|record| !record.exports.is_empty()) else { return Ok(()) };
-    let roster = roster_digest(class, 0);
-    if !roster.is_empty() && roster != record.roster {
-        return Ok(());
-    }
-
-    // Their times are those of the work that they came with.
-    let times = class.times.clone();
-    for (name, digest) in &record.exports {
-        let (_, bytes) = store.file(digest)?;
-        add_export(class.parse_roster(name.as_ref(), &bytes)?, Some(store), class)?;
-    }
-    class.times = times;
-    Ok(())
-}
-
-/// Adds an export to `class`. Moodle's worksheet may list only one tutor's group, so it gets the other students' latest rows.
-pub(super) fn add_export(mut book: Gradebook, store: Option<&Store>, class: &mut Class) -> Result<(), CliError> {
-    // Without names, it's unknown whose rows are missing.
-    let has_names =
-        |book: &Gradebook| !book.is_anonymous() && book.students.iter().all(|row| !row.student.name.is_empty());
-    let Some(store) = store.filter(|_| book.moodle().is_some() && has_names(&book)) else {
-        return class.add_gradebook(book);
-    };
-    let person = |row: &Enrolled| {
-        if row.student.email.is_empty() { row.student.name.clone() } else { row.student.email.clone() }
-    };
-    let is_enrolled = |row: &Enrolled| {
-        let keys = [row.student.email.clone(), row.student.name.clone()];
-        class.roster.students.is_empty() || class.directory.find_any(&keys).is_some()
-    };
-
-    let records = all(store, class)?;
-    let mut seen = BTreeSet::new();
-    for (name, digest) in
-        records.iter().flat_map(|record| &record.exports).rev().filter(|(_, digest)| seen.insert(digest))
-    {
-        let Ok(earlier) = class.parse_roster(name.as_ref(), &store.file(digest)?.1) else { continue };
-        if earlier.header == book.header && has_names(&earlier) {
-            let listed: BTreeSet<String> =
-                book.students.iter().flat_map(|row| [row.student.id.clone(), person(row)]).collect();
-            let others = earlier
-                .students
-                .into_iter()
-                .filter(|row| !listed.contains(&row.student.id) && !listed.contains(&person(row)));
-            book.students.extend(others.filter(is_enrolled));
-        }
-    }
-    class.add_gradebook(book)
-}
-
 /// Returns a digest of the course system's exports in `class`, apart from the `added` last ones.
-fn roster_digest(class: &Class, added: usize) -> String {
+pub(super) fn roster_digest(class: &Class, added: usize) -> String {
     let books = class.gradebooks.iter().rev().skip(added).map(|(book, _)| book);
-    let rows = books.filter(|book| book.system().is_some()).flat_map(|book: &Gradebook| &book.students);
+    let rows = books.filter(|book| book.system().is_some()).flat_map(|book| &book.students);
     let cells: Vec<&[u8]> = rows.flat_map(|row| &row.cells).map(String::as_bytes).collect();
     if cells.is_empty() { String::new() } else { key(&cells) }
 }
@@ -145,8 +98,8 @@ impl Download {
         let earlier = all(store, class)?;
 
         let mut exports = Vec::new();
-        for (name, bytes) in &self.exports {
-            exports.push((name.clone(), store.add_file(bytes)?));
+        for export in &self.exports {
+            exports.push((export.name.clone(), store.add_file(&export.bytes)?));
         }
         let now = Timestamp::now();
         let record = Record {
@@ -157,16 +110,18 @@ impl Download {
             unfetched: self.unfetched.clone(),
             roster: if exports.is_empty() { String::new() } else { roster_digest(class, exports.len()) },
             graded_earlier: if earlier.is_empty() { previous.submitters() } else { Vec::new() },
+            made: self.exports.iter().map(|export| format!("{:.6}", export.made)).collect(),
+            students: class.roster.students.clone(),
             source,
             exports,
         };
 
         let latest_exports = earlier.iter().map(|other| &other.exports).rfind(|exports| !exports.is_empty());
         let changes_exports = !record.exports.is_empty() && latest_exports != Some(&record.exports);
-        let is_known = earlier
-            .into_iter()
-            .rfind(|other| other.source == record.source)
-            .is_some_and(|latest| record == Record { time: record.time.clone(), graded_earlier: Vec::new(), ..latest });
+        let is_known = earlier.into_iter().rfind(|other| other.source == record.source).is_some_and(|latest| {
+            record
+                == Record { time: record.time.clone(), made: record.made.clone(), graded_earlier: Vec::new(), ..latest }
+        });
         if is_known && !changes_exports { Ok(()) } else { store.add_download(&record, now) }
     }
 

@@ -1,5 +1,6 @@
 // The marking page's state, and the requests that change it. `lab_teach::marking::page` answers them.
 
+import { fromBase64, saveFile } from "../bytes.js";
 import { request } from "../connection.js";
 import { update } from "../state.js";
 
@@ -9,10 +10,12 @@ import { update } from "../state.js";
  * @typedef {{ assignment: string, assignments: string[], title: string, author: string, queue: Entry[],
  *   students: [id: string, name: string, hasWork: boolean][] }} Overview
  * @typedef {{ id: string, path: string, source: string, added: string, status: string }} Submitted
+ * @typedef {{ path: string, bytes: number, is_sheet: boolean, text: string | null }} Attachment
  * @typedef {"accept" | "excuse" | "withdraw" | { give: string } | { assign: string } | { date: string }} Action
  * @typedef {{
  *   item: string, state: string, kind: string, who: string, title: string, why: string | null, points: number | null, most: number,
- *   can_accept: boolean, task: import("../protocol.js").Markup, answer: string, replay: [command: string, output: string][],
+ *   can_accept: boolean, accepting: string, needs_date: boolean, partners: string[], handed_in: Attachment[],
+ *   task: import("../protocol.js").Markup, answer: string, replay: [command: string, output: string][],
  *   checks: { words: string, status: string, expected: string, seen: string }[], nodes: string[], message: string, notes: string[],
  *   presets: [points: number, comment: string][], alike: [item: string, state: string][], files: Submitted[],
  *   history: { time: string, text: string, undo: string | null }[]
@@ -32,7 +35,11 @@ export const desk = {
   filter: "",
   /** Whether a decision also applies to the answers that failed in the same way. */
   together: false,
-  /** @type {{ item: string, decisions: string[] }[]} What this page has decided, latest last. */
+  /** Whether it leaves out the student's partners. */
+  alone: false,
+  /** @type {Map<string, string>} The comments that were typed and aren't saved yet, by item. */
+  drafts: new Map(),
+  /** @type {{ item: string, decisions: string[], typed: string }[]} What this page has decided, latest last. */
   decided: [],
   isBusy: false,
 };
@@ -71,7 +78,7 @@ async function load(choose) {
   const overview = (await call({ do: "queue" })) ?? desk.overview;
   const name = choose(overview?.queue ?? []);
   const item = name ? await call({ do: "item", item: name }) : null;
-  Object.assign(desk, { overview, item, assignment: overview?.assignment ?? desk.assignment, tab: "Queue", together: false });
+  Object.assign(desk, { overview, item, assignment: overview?.assignment ?? desk.assignment, tab: "Queue", together: false, alone: false });
 
   await update({});
   document.querySelectorAll("form").forEach((form) => form.reset());
@@ -110,10 +117,10 @@ export function openTab(tab) {
 /**
  * Decides about the open item. If that settles an entry of the queue, the next one opens.
  * @param {Action} action
- * @param {string} [comment]
+ * @param {string} [preset] The start of the comment. What was typed follows it.
  */
-export function decide(action, comment = "") {
-  const { item, together } = desk;
+export function decide(action, preset = "") {
+  const { item, together, alone } = desk;
   const at = position();
   if (!item) {
     return;
@@ -121,27 +128,48 @@ export function decide(action, comment = "") {
 
   exclusively(async () => {
     const items = [[item.item, item.state], ...(together ? item.alike : [])];
-    const decisions = await call({ do: "decide", items, action, comment });
+    // The student reads no comment on a date.
+    const typed = typeof action === "object" && "date" in action ? "" : (desk.drafts.get(item.item) ?? "");
+    const decisions = await call({ do: "decide", items, action, alone, comment: `${preset} ${typed}`.trim() });
     if (!decisions) {
       // What was typed stays in the form.
       Object.assign(desk, { item: (await request({ do: "item", item: item.item, assignment: desk.assignment })).value ?? item });
       return;
     }
 
-    desk.decided.push({ item: item.item, decisions });
+    desk.decided.push({ item: item.item, decisions, typed });
+    if (typed) {
+      desk.drafts.delete(item.item);
+    }
     const following = new Set(desk.overview?.queue.slice(at + 1).map((entry) => entry.item));
     await load((queue) => (at < 0 ? item.item : (queue.find((entry) => following.has(entry.item)) ?? queue[0])?.item));
-    update({ notice: `Saved for ${item.who}${items.length > 1 ? ` and ${items.length - 1} more` : ""}. Press U to undo.` });
+    const students = [item.who, ...(alone ? [] : item.partners)].join(", ");
+    update({ notice: `Saved for ${students}${items.length > 1 ? ` and ${items.length - 1} more` : ""}. Press U to undo.` });
   });
 }
 
 /** @param {string} [decision] By default, the latest in this page. */
 export function undo(decision) {
   exclusively(async () => {
-    const last = decision ? { item: desk.item?.item, decisions: [decision] } : desk.decided.pop();
+    const last = decision ? { item: desk.item?.item, decisions: [decision], typed: "" } : desk.decided.pop();
     if (last && (await call({ do: "undo", decisions: last.decisions }))) {
+      if (last.item && last.typed) {
+        desk.drafts.set(last.item, last.typed);
+      }
       await load(() => last.item);
       update({ notice: "Undone." });
     }
   });
+}
+
+/**
+ * Saves a file that the server sends in Base64.
+ * @param {import("../connection.js").Message} message
+ * @param {string} name
+ */
+export async function download(message, name) {
+  const base64 = await call(message);
+  if (base64 !== undefined) {
+    saveFile(name, "application/octet-stream", fromBase64(base64));
+  }
 }

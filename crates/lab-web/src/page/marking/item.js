@@ -4,7 +4,7 @@ import { html, nothing } from "lit-html";
 import { unsafeHTML } from "lit-html/directives/unsafe-html.js";
 import { update } from "../state.js";
 import { button, message, onSubmit } from "../widgets.js";
-import { call, decide, desk, openItem, undo } from "./desk.js";
+import { call, decide, desk, download, openItem, undo } from "./desk.js";
 
 /** @import { Item } from "./desk.js" */
 /** @import { View } from "../widgets.js" */
@@ -20,7 +20,7 @@ export function itemView(item) {
   const work = kind === "written" ? pane("Answer", answer, html`<p class="prose">${answer}</p>`) : pane("Handed in", answer, html`<pre>${lines}</pre>`);
 
   return html`<article id="item" tabindex="-1" aria-label=${`${who} ${title}`} data-item=${item.item}>
-      <h2>${who} <span class="quiet">${title}</span> ${most ? html`<span class="points">${points ?? "–"} of ${most}</span>` : nothing}</h2>
+      <h2>${[who, ...item.partners].join(", ")} <span class="quiet">${message(title)}</span> ${most ? html`<span class="points">${points ?? "–"} of ${most}</span>` : nothing}</h2>
       ${why ? html`<p class="why">${sentence(why)}</p>` : nothing}
       ${item.message ? html`<blockquote class="prose"><b>The student writes: </b>${item.message}</blockquote>` : nothing}
       <div class="panes">
@@ -28,6 +28,7 @@ export function itemView(item) {
           ${pane("Checks", checks, html`<ul class="checks">${checks.map(checkView)}</ul>`)}</div>` : nothing}
         ${work} ${pane("Replay", replay, html`<pre class="replay">${transcript}</pre>`)}
       </div>
+      <div class="panes">${pane("In the submission", item.handed_in, html`${item.handed_in.map((file) => attachmentView(item, file))}`)}</div>
       <div class="panes">
         ${pane("Notes", item.notes, html`<ul>${item.notes.map((note) => html`<li>${message(note)}</li>`)}</ul>`)}
         ${pane("Files", kind === "answer" || kind === "written" ? [] : item.files, html`<ul>${item.files.map(fileView)}</ul>`)}
@@ -73,6 +74,20 @@ function pane(title, content, body) {
 function checkView({ words, status, expected, seen }) {
   return html`<li data-status=${status}>${message(words)} <span class="wb-spoken">${status}</span>
     ${status === "pass" ? nothing : html`<dl><dt>wanted</dt><dd>${message(expected)}</dd><dt>found</dt><dd>${message(seen)}</dd></dl>`}</li>`;
+}
+
+/**
+ * @param {Item} item
+ * @param {import("./desk.js").Attachment} file
+ * @returns {View}
+ */
+function attachmentView({ item, kind }, { path, bytes, is_sheet: isSheet, text }) {
+  const save = () => download({ do: "attachment", item, path }, path.split("/").at(-1) ?? path);
+  const name = html`${path} <span class="quiet">${Math.ceil(bytes / 1024)} KiB</span> <button class="link" @click=${save}>Download</button>`;
+  if (text === null) {
+    return html`<p>${name}</p>`;
+  }
+  return html`<details ?open=${kind === "written" && !isSheet}><summary>${name}</summary><pre>${text}</pre></details>`;
 }
 
 /**
@@ -128,29 +143,51 @@ function markControls(item) {
   const { kind, presets, alike, nodes } = item;
   const shortcuts = presets.map(([points, comment], at) =>
     keyButton(`${at + 1}`, html`<b>${points} of ${item.most}</b> ${comment}`, () => decide({ give: `${points}` }, comment)));
-  const toggle = () => {
-    desk.together = !desk.together;
-    update({});
-  };
   const accept = item.item.endsWith(":message") ? "Mark as read" : item.why ? `Accept ${item.points ?? ""}` : "Use the calculated points";
+  /** @param {Event & { currentTarget: HTMLInputElement }} event */
+  const keep = ({ currentTarget: { value } }) => (value ? desk.drafts.set(item.item, value) : desk.drafts.delete(item.item));
 
   return html`${presets.length ? html`<div class="row">${shortcuts}</div>` : nothing}
-    <form class="row" autocomplete="off" @submit=${onSubmit(({ points, comment }) => decide({ give: points }, comment))}>
-      ${item.can_accept ? keyButton("A", accept, () => decide("accept", field("comment"))) : nothing}
+    ${item.can_accept ? html`<div class="row">${keyButton("A", accept, () => decide("accept"))}
+      <span class="quiet">This ${item.accepting}.</span></div>` : nothing}
+    <form class="row" autocomplete="off" @submit=${onSubmit(({ points }) => decide({ give: points }))}>
       <label><kbd>P</kbd> ${kind === "student" ? "Total" : "Points"}
         <input name="points" required inputmode="decimal" size="4" aria-keyshortcuts="P"></label>
-      <label class="wide">Comment <input name="comment" maxlength="2000" placeholder="The student reads this"></label>
+      <label class="wide">Comment <input name="comment" maxlength="2000" placeholder="The student reads this"
+        value=${desk.drafts.get(item.item) ?? ""} @input=${keep}></label>
       <button class="wb-button">Save</button>
     </form>
+    ${item.needs_date ? dateForm() : nothing}
     <div class="row">
-      ${kind === "student" ? button("Excuse from this assignment", () => decide("excuse", field("comment"))) : nothing}
+      ${kind === "student" ? button("Excuse from this assignment", () => decide("excuse")) : nothing}
       ${kind === "answer" && item.points === null ? keyButton("R", "Replay the missing answers", () => call({ do: "grade" })) : nothing}
       ${nodes.length ? keyButton("O", "Open this cluster", () => call({ do: "shell", item: item.item, node: field("node") || nodes[0] })) : nothing}
       ${nodes.length > 1 ? html`<label>on <select name="node">${nodes.map((node) => html`<option>${node}</option>`)}</select></label>` : nothing}
-      ${alike.length ? html`<label title=${alike.map(([name]) => name).join(", ")}><kbd>G</kbd>
-        <input type="checkbox" aria-keyshortcuts="G" .checked=${desk.together} @change=${toggle}>
+      ${alike.length ? html`<label title=${alike.map(([name]) => name).join(", ")}>${toggle("G", "together")}
         Also mark ${alike.length} more ${kind === "written" ? "with the same words" : "that failed in the same way"}</label>` : nothing}
+      ${item.partners.length ? html`<label>${toggle("L", "alone")} Only for ${item.who}</label>` : nothing}
     </div>`;
+}
+
+/**
+ * @param {string} key
+ * @param {"together" | "alone"} setting
+ * @returns {View}
+ */
+function toggle(key, setting) {
+  const flip = () => {
+    desk[setting] = !desk[setting];
+    update({});
+  };
+  return html`<kbd>${key}</kbd> <input type="checkbox" aria-keyshortcuts=${key} .checked=${desk[setting]} @change=${flip}>`;
+}
+
+/** @returns {View} */
+function dateForm() {
+  return html`<form class="row" autocomplete="off" @submit=${onSubmit(({ time }) => decide({ date: time }))}>
+      <label><kbd>D</kbd> Handed in at <input name="time" required placeholder="YYYY-MM-DD HH:MM" aria-keyshortcuts="D"></label>
+      <button class="wb-button">Set the time</button>
+    </form>`;
 }
 
 /** @returns {View} */
@@ -164,8 +201,5 @@ function fileControls() {
       <button class="wb-button wb-primary">Assign</button>
       ${keyButton("W", "Withdraw", () => decide("withdraw"))}
     </form>
-    <form class="row" autocomplete="off" @submit=${onSubmit(({ time }) => decide({ date: time }))}>
-      <label>Handed in at <input name="time" required placeholder="YYYY-MM-DD HH:MM"></label>
-      <button class="wb-button">Set the time</button>
-    </form>`;
+    ${dateForm()}`;
 }

@@ -169,5 +169,6 @@ onUpdate(() => {
   render(pageView(), document.body);
 });
 document.addEventListener("keydown", onKey);
+addEventListener("beforeunload", (event) => desk.drafts.size && event.preventDefault());
 connect({ connected: dropTerminal, printed: (output) => screenOf(output.terminal).print(output), staysOpen: true });
 openItem();

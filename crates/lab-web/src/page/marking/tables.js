@@ -1,14 +1,20 @@
 // The class by exercise, the term by student, and the files that came in and go out.
 
 import { html, nothing } from "lit-html";
-import { fromBase64, saveFile } from "../bytes.js";
+import { saveFile } from "../bytes.js";
 import { update } from "../state.js";
 import { button, message } from "../widgets.js";
-import { call, desk, openItem } from "./desk.js";
+import { desk, download, openItem } from "./desk.js";
 import { localTime, sentence } from "./item.js";
 
 /** @import { View } from "../widgets.js" */
 /** @typedef {{ id: string, name: string, total: string, cells: [text: string, outcome: string][] }} Row */
+/**
+ * @typedef {{ student: string, name: string, exported: string, written: string[], mark: string, remedy: string }} Difference
+ * @typedef {{ export: string, made: string | null, differences: Difference[] }} Published
+ */
+
+const CONFIRM = "A grade after “or” was in a file that was written since. After an upload, pass a new export to `swarmlab mark publish`.";
 
 /**
  * @param {{ exercises: { id: string, title: string, most: number }[], most: number, rows: Row[] }} table
@@ -42,16 +48,19 @@ export function termView({ rows: [header, ...rows], csv }) {
 }
 
 /**
- * @param {{ uploads: [name: string, advice: string][], warnings: string[], undecided: string[], files: import("./desk.js").Submitted[] }} table
+ * @param {{ uploads: [name: string, advice: string][], warnings: string[], undecided: string[], published: Published[],
+ *   advice: Record<string, string>, files: import("./desk.js").Submitted[] }} table
  * @returns {View}
  */
-export function filesView({ uploads, warnings, undecided, files }) {
+export function filesView({ uploads, warnings, undecided, published, advice, files }) {
   const open = `${undecided.length} ${undecided.length === 1 ? "mark is" : "marks are"} still open`;
   return html`<h2>To upload</h2>
     ${[...(undecided.length ? [open] : []), ...warnings].map((text) => html`<p class="why">${sentence(text)}</p>`)}
-    ${uploads.map(([name, advice]) => html`<p class="upload">${button(`Download ${name}`, () => download(name))} <span>${sentence(advice)}</span></p>`)}
+    ${uploads.map(([name, use]) => html`<p class="upload">${button(`Download ${name}`, () => download({ do: "download", name }, name))}
+      <span>${sentence(use)}</span></p>`)}
+    ${filterView()} ${published.map((system) => publishedView(system, advice))}
     <h2>Handed in</h2>
-    ${filterView()}<table>
+    <table>
       <thead><tr><th>File</th><th>From</th><th>Added</th><th>Status</th></tr></thead>
       <tbody>${files.filter(({ path, status }) => matches(path, status)).map(({ id, path, source, added, status }) => html`<tr>
         <td><button class="link" @click=${() => openItem(id)}>${path}</button></td>
@@ -59,12 +68,21 @@ export function filesView({ uploads, warnings, undecided, files }) {
     </table>`;
 }
 
-/** @param {string} name */
-async function download(name) {
-  const base64 = await call({ do: "download", name });
-  if (base64) {
-    saveFile(name, "application/octet-stream", fromBase64(base64));
-  }
+/**
+ * @param {Published} system
+ * @param {Record<string, string>} advice By remedy.
+ * @returns {View}
+ */
+function publishedView({ export: name, made, differences }, advice) {
+  const rows = differences.filter((one) => matches(one.student, one.name)).map((one) => html`<tr>${studentCell(one.student, one.name)}
+    <td>${[one.exported || "nothing", ...one.written].join(" or ")}</td>
+    <td data-outcome=${one.mark}><button class="link" @click=${() => openItem(one.student)}>${one.mark}</button></td>
+    <td>${advice[one.remedy]}</td></tr>`);
+
+  return html`<h2>Compared with ${name} <small>${made ? `saved ${localTime(made)}` : ""}</small></h2>
+    ${differences.length ? html`<p class="quiet">${message(CONFIRM)}</p><table class="differences">
+      <thead><tr><th>Student</th><th>In the course system</th><th>Mark</th><th>What to do</th></tr></thead>
+      <tbody>${rows}</tbody></table>` : html`<p>The course system has these marks.</p>`}`;
 }
 
 /**

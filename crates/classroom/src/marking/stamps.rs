@@ -1,19 +1,19 @@
 //! Verifies the release, edition and variant on each sheet, and asks the teacher if points may have been lost to a task that the
 //! student was never set.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use lab::Status;
 
-use super::matter::Topic;
-use super::results::{Results, list};
+use super::IsSettled;
 use crate::assignment::{Assignment, RELEASE};
 use crate::files::shown;
 use crate::grade::Grade;
+use crate::report::matter::{Concern, STUDENTS};
+use crate::report::{Subject, Topic};
 use crate::submission::{Intake, Origin};
 
 /// Why a sheet may answer another task than the one that was graded.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Mismatch<'a> {
     UnknownBook,
     UnknownEdition { edition: Option<&'a str>, release: Option<&'a str> },
@@ -22,56 +22,41 @@ enum Mismatch<'a> {
     Release(&'a str),
 }
 
-impl Results {
-    /// Compares the header of every graded sheet with the assignment. A mismatch is a warning if the exercises that it affects
-    /// are solved anyway. Otherwise it is a question, and the grade is withheld.
-    pub fn verify_stamps(&mut self, assignment: &Assignment, intake: &Intake) {
-        let grades: BTreeMap<&str, &Grade> =
-            self.class.grades.iter().map(|grade| (&*grade.student.id, grade)).collect();
+/// Compares the header of every graded sheet with the assignment. A mismatch is a warning if the exercises that it affects
+/// are solved anyway. Otherwise it is a question, and the grade is withheld.
+pub(crate) fn concerns(
+    assignment: &Assignment,
+    intake: &Intake,
+    grades: &[Grade],
+    is_settled: IsSettled<'_>,
+) -> Vec<Concern> {
+    let grades: BTreeMap<&str, &Grade> = grades.iter().map(|grade| (&*grade.student.id, grade)).collect();
 
-        // Group the students by mismatch, and by whether it may have cost them points.
-        let mut found: BTreeMap<(Mismatch<'_>, bool), BTreeSet<&str>> = BTreeMap::new();
-        for (submission, origin) in intake.submissions.iter().zip(&intake.origins) {
-            let id = submission.student.id.as_str();
-            let Some(grade) = grades.get(id) else { continue };
-            if !submission.counts || self.is_final(assignment, id) || self.matters.is_settled(id, Topic::Edition) {
-                continue;
-            }
+    let mut concerns = Vec::new();
+    for (submission, origin) in intake.submissions.iter().zip(&intake.origins).filter(|(one, _)| one.counts) {
+        let id = submission.student.id.as_str();
+        let subject = Subject::doubt(id, Topic::Edition);
+        let Some(grade) = grades.get(id).filter(|_| !is_settled(&subject)) else { continue };
 
-            for mismatch in Mismatch::all(assignment, origin) {
-                let may_cost_points = mismatch.may_cost_points(assignment, grade);
-                found.entry((mismatch, may_cost_points)).or_default().insert(id);
-            }
-        }
-
-        for ((mismatch, may_cost_points), students) in found {
-            let students = Vec::from_iter(students);
-            let fact = mismatch.describe(assignment, &list(&students));
-            if !may_cost_points {
-                self.warnings.push(format!("{fact}. That cost them no points"));
+        for mismatch in Mismatch::all(assignment, origin) {
+            let fact = mismatch.describe(assignment, STUDENTS);
+            if !mismatch.may_cost_points(assignment, grade, is_settled) {
+                concerns.push(Concern::warning(subject.clone(), format!("{fact}. That cost them no points")));
                 continue;
             }
 
             let remedy = mismatch.remedy();
-            self.questions.push(format!(
-                "{fact}, so their grades are withheld. {remedy}, or set their points with `swarmlab mark`"
-            ));
-            for id in students {
-                self.matters.doubt(id, Topic::Edition, mismatch.describe(assignment, id));
-                self.withhold_as_provisional(id);
-            }
+            let concern = Concern::doubt(id, Topic::Edition, mismatch.describe(assignment, id))
+                .asking(format!(
+                    "{fact}, so their grades are withheld. {remedy}, or set their points with `swarmlab mark`"
+                ))
+                .provisional(
+                    "The points are provisional, because the sheet may be for another release, edition or variant.",
+                );
+            concerns.push(concern);
         }
     }
-
-    /// Withholds a student's grade, and tells them why, once.
-    fn withhold_as_provisional(&mut self, id: &str) {
-        self.withheld.insert(id.to_owned());
-        let remark = "The points are provisional, because the sheet may be for another release, edition or variant.";
-        let remarks = self.remarks.entry(id.to_owned()).or_default();
-        if !remarks.iter().any(|other| other == remark) {
-            remarks.push(remark.to_owned());
-        }
-    }
+    concerns
 }
 
 impl<'a> Mismatch<'a> {
@@ -92,12 +77,15 @@ impl<'a> Mismatch<'a> {
         [task, variant.map(Self::Variant), stamp.unknown_release().map(Self::Release)].into_iter().flatten()
     }
 
-    fn may_cost_points(&self, assignment: &Assignment, grade: &Grade) -> bool {
+    fn may_cost_points(&self, assignment: &Assignment, grade: &Grade, is_settled: IsSettled<'_>) -> bool {
         let failed = grade.exercises.iter().filter(|exercise| exercise.status == Status::Fail);
-        let mut undecided = failed.filter(|exercise| !assignment.sets_points_of(&grade.student.id, &exercise.id));
+        let mut undecided =
+            failed.filter(|exercise| !is_settled(&Subject::Answer(grade.student.id.clone(), exercise.id.clone())));
         undecided.any(|exercise| match self {
             // Another edition may not have had the exercise at all.
             Self::UnknownEdition { .. } => true,
+            // The person who marks a written answer sees how it was asked.
+            Self::EarlierEdition { .. } if exercise.answered && assignment.question(&exercise.id).is_some() => false,
             Self::EarlierEdition { changed, .. } => changed.contains(&exercise.id.as_str()),
             Self::UnknownBook | Self::Variant(_) | Self::Release(_) => exercise.answered,
         })

@@ -1,6 +1,8 @@
 //! Released methods that only adapt: former names, forms whose error is a string, and shortcuts that the grader no
 //! longer uses.
 
+mod results;
+
 use core::str::FromStr;
 use std::collections::BTreeMap;
 

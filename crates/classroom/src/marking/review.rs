@@ -1,0 +1,274 @@
+//! What the decisions make of one student's work.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::decision::{Decision, Log, Rubric, Ruling, Scope, holding, one_line};
+use super::doubts;
+use super::evidence::{Attempt, Evidence, digest_of};
+use super::mark::{Award, Mark};
+use crate::Points;
+use crate::grade::{ExerciseGrade, Grade};
+use crate::report::matter::{Concern, STUDENTS, Urgency};
+use crate::report::{Subject, Topic};
+
+/// What the log says about one subject.
+pub(super) enum Outcome<'l> {
+    Undecided,
+    /// These decisions hold, and agree.
+    Decided(Vec<&'l Decision>),
+    /// Decisions disagree, or something has changed since, as the text says.
+    Open(Topic, String),
+}
+
+#[derive(Default)]
+pub(super) struct Review {
+    pub awards: Vec<Award>,
+    pub concerns: Vec<Concern>,
+    /// The points that a total has to know of; see [`Decision::basis`].
+    basis: BTreeMap<String, Points>,
+}
+
+impl Award {
+    pub(super) fn of(exercise: Option<&str>, decisions: &[&Decision], rubric: &Rubric) -> Self {
+        let comments: BTreeSet<&str> = decisions.iter().map(|decision| decision.comment.as_str()).collect();
+        let comment = Vec::from_iter(comments).join(" ").trim().to_owned();
+        Self { exercise: exercise.map(str::to_owned), points: decisions[0].points_by(rubric), comment }
+    }
+}
+
+impl Evidence {
+    /// Returns the attempt that would be best if all its open answers got full points. The teacher is asked only about that one, so
+    /// another comes up only if it can still win.
+    pub(super) fn choose(&self, log: &Log, student: &str) -> Option<&Attempt> {
+        let attempts = self.attempts.get(student)?;
+        if attempts.len() == 1 {
+            return attempts.first();
+        }
+
+        // `max_by_key` returns the last of equals, and the earliest attempt should win.
+        attempts.iter().rev().max_by_key(|attempt| {
+            let Review { mut awards, concerns, .. } = self.review_answers(log, &attempt.grade, Some(attempt));
+            let open = Vec::from_iter(concerns.iter().filter(|concern| concern.urgency == Urgency::Decision));
+            for exercise in &attempt.grade.exercises {
+                if open.iter().any(|one| matches!(&one.matter.subject, Subject::Answer(_, id) if *id == exercise.id)) {
+                    awards.push(Award {
+                        exercise: Some(exercise.id.clone()),
+                        points: Some(exercise.most),
+                        ..Award::default()
+                    });
+                }
+            }
+
+            let mut mark = Mark::new(attempt.grade.clone());
+            mark.award(&self.assignment, awards);
+            (mark.grade.points.unwrap_or(Points::NONE), open.is_empty())
+        })
+    }
+
+    /// Reviews a student's answers and their total. `attempt` is missing if they have no work that counts.
+    pub(super) fn review(&self, log: &Log, grade: &Grade, attempt: Option<&Attempt>) -> Review {
+        let student = &grade.student.id;
+        let mut review = self.review_answers(log, grade, attempt);
+        let total = match self.outcome(log, grade, &Subject::Total(student.clone())) {
+            Outcome::Decided(all)
+                if all[0].ruling.points().is_some() && all.iter().all(|one| one.basis != review.basis) =>
+            {
+                Outcome::Open(
+                    Topic::Changed,
+                    format!("{} in total, without knowing the points that the answers have now", all[0]),
+                )
+            }
+            outcome => outcome,
+        };
+
+        match total {
+            Outcome::Undecided => {}
+            Outcome::Open(topic, why) => {
+                let question = format!("the total of {student} isn't certain: {why}");
+                let concern = Concern::new(Subject::Total(student.clone()), topic, why);
+                review.concerns.push(concern.asking(question).provisional("The total is provisional."));
+            }
+            Outcome::Decided(decisions) => {
+                if decisions[0].ruling.points().is_some() {
+                    review.concerns =
+                        review.concerns.into_iter().filter_map(|one| under_total(one, decisions[0])).collect();
+                }
+                review.awards.push(Award::of(None, &decisions, &[]));
+            }
+        }
+        review
+    }
+
+    /// Returns the points that people have given a student's answers.
+    pub(super) fn basis(&self, log: &Log, student: &str) -> BTreeMap<String, Points> {
+        match self.choose(log, student) {
+            Some(attempt) => self.review_answers(log, &attempt.grade, None).basis,
+            None => {
+                let student = crate::Student::unknown(student);
+                self.review_answers(log, &self.assignment.missing(&self.edition, &student), None).basis
+            }
+        }
+    }
+
+    fn review_answers(&self, log: &Log, grade: &Grade, attempt: Option<&Attempt>) -> Review {
+        let student = &grade.student.id;
+        let mut review = Review::default();
+        for exercise in &grade.exercises {
+            let subject = Subject::Answer(student.clone(), exercise.id.clone());
+            let mut open = None;
+            match self.outcome(log, grade, &subject) {
+                Outcome::Decided(decisions) => {
+                    let rubric = self.rubric(&subject);
+                    let award = Award::of(Some(&exercise.id), &decisions, rubric);
+                    let has_points = award.points.or(exercise.points).is_some();
+                    let counts_for_total = decisions.iter().any(|decision| decision.scope.is_some());
+
+                    review
+                        .basis
+                        .extend(award.points.filter(|_| counts_for_total).map(|points| (exercise.id.clone(), points)));
+                    review.concerns.extend(rubric_change(decisions[0], &subject, exercise, rubric));
+                    review.awards.push(award);
+                    if has_points {
+                        continue;
+                    }
+                }
+                Outcome::Open(topic, why) => open = Some((topic, why)),
+                Outcome::Undecided => {}
+            }
+
+            let open = match attempt {
+                None => open,
+                Some(_) if exercise.points.is_none() => {
+                    Some((Topic::NotReplayed, exercise.trouble.clone().unwrap_or_default()))
+                }
+                Some(_) if self.assignment.question(&exercise.id).is_some() => open
+                    .map(|(_, why)| why)
+                    .or_else(|| self.why_unmarked(grade, exercise))
+                    .map(|why| (Topic::Written, why)),
+                Some(attempt) => open.or_else(|| Some((Topic::Replay, self.doubt_about(attempt, exercise)?))),
+            };
+            review.concerns.extend(
+                open.map(|(topic, why)| doubts::about_answer(student, &exercise.id, &exercise.title, topic, &why)),
+            );
+        }
+        review
+    }
+
+    fn why_unmarked(&self, grade: &Grade, question: &ExerciseGrade) -> Option<String> {
+        if question.answered {
+            return Some("this written answer has no points yet".into());
+        }
+
+        let attached = self.graded(grade).and_then(|index| self.intake.origins[index].unexplained.as_deref());
+        let elsewhere = attached.or(self.messages.contains_key(&grade.student.id).then_some("the message"))?;
+        Some(format!("the block is empty, but {elsewhere} may be the answer"))
+    }
+
+    pub(super) fn outcome<'l>(&self, log: &'l Log, grade: &Grade, subject: &Subject) -> Outcome<'l> {
+        let live = self.decisions_on(log, subject);
+        if live.is_empty() {
+            return Outcome::Undecided;
+        }
+
+        let index = self.graded(grade);
+        let work = self.digest(subject, index);
+        let (about_it, others): (Vec<_>, Vec<_>) =
+            live.into_iter().partition(|one| one.about.contains(&work) || self.is_about_start(one, index));
+        let decisions = holding(about_it);
+        if decisions.is_empty() {
+            let outdated =
+                holding(others).into_iter().rfind(|one| one.ruling.points().is_some() && !one.seen.contains(&work));
+            return outdated.map_or(Outcome::Undecided, |one| {
+                Outcome::Open(Topic::Changed, format!("the work has changed since {one}"))
+            });
+        }
+
+        let rubric = self.rubric(subject);
+        if decisions.windows(2).any(|pair| pair[0].points_by(rubric) != pair[1].points_by(rubric)) {
+            return Outcome::Open(
+                Topic::Conflict,
+                Vec::from_iter(decisions.iter().map(ToString::to_string)).join(", but "),
+            );
+        }
+        let now = self.score(grade, subject);
+        let overtaken = decisions.iter().find_map(|one| one.why_overtaken(now, rubric, &self.assignment.edition));
+        overtaken.map_or(Outcome::Decided(decisions), |why| Outcome::Open(Topic::Changed, why))
+    }
+
+    /// Returns whether a decision of version 1 is about a written answer up to its first code block, where that release cut it off.
+    fn is_about_start(&self, decision: &Decision, index: Option<usize>) -> bool {
+        let (Subject::Answer(_, id), None, Some(index)) = (&decision.subject, decision.scope, index) else {
+            return false;
+        };
+        let start = self.written(index, id).lines().take_while(|line| line.trim_end() != "```");
+        decision.about.contains(&digest_of(start.flat_map(str::split_whitespace)))
+    }
+
+    /// Returns the live decisions about a subject, including those about other copies of a file, and about a partner's copy of an answer.
+    pub(super) fn decisions_on<'l>(&self, log: &'l Log, subject: &Subject) -> Vec<&'l Decision> {
+        let copies = |id: &String| {
+            let arrival = self.arrivals.iter().find(|arrival| arrival.id == *id);
+            arrival.into_iter().flat_map(|arrival| arrival.copies.iter().cloned())
+        };
+
+        match subject {
+            Subject::File(id) => copies(id).flat_map(|copy| log.live(&Subject::File(copy))).collect(),
+            Subject::Time(id) => copies(id).flat_map(|copy| log.live(&Subject::Time(copy))).collect(),
+            Subject::Answer(student, exercise) => {
+                let own = || self.submissions_of(student).iter().map(|at| self.answer(Some(*at), exercise));
+                let is_shared =
+                    |one: &&Decision| one.scope == Some(Scope::Work) && own().any(|work| one.about.contains(work));
+                let partners =
+                    self.partners(student).into_iter().map(|id| Subject::Answer(id.to_owned(), exercise.clone()));
+
+                let mut all = log.live(subject);
+                all.extend(partners.flat_map(|subject| log.live(&subject)).filter(is_shared));
+                all.sort_by_key(|decision| &decision.signature.time);
+                all
+            }
+            _ => log.live(subject),
+        }
+    }
+
+    pub(super) fn rubric(&self, subject: &Subject) -> &Rubric {
+        let Subject::Answer(_, id) = subject else { return &[] };
+        self.assignment.question(id).map_or(&[], |question| &question.rubric)
+    }
+}
+
+/// Returns what remains of a concern about an answer when the total is set. The total settles doubts about replays, but hides no
+/// person's work. One from `assignment.toml` or an earlier release was final, and stays so.
+fn under_total(concern: Concern, total: &Decision) -> Option<Concern> {
+    let was_final = total.scope.is_none() || matches!(total.ruling, Ruling::Adjustment(_));
+    match concern.matter.topic {
+        _ if concern.urgency == Urgency::Warning => Some(concern),
+        Topic::Written | Topic::Conflict if !was_final => Some(concern),
+        Topic::Written => Some(Concern::warning(
+            concern.matter.subject,
+            format!("the total of {STUDENTS} was set by hand, and nobody has marked their written answers"),
+        )),
+        _ => None,
+    }
+}
+
+/// Returns a warning if the level that a decision has, or whose comment it has, now gives other points.
+fn rubric_change(decision: &Decision, subject: &Subject, question: &ExerciseGrade, rubric: &Rubric) -> Option<Concern> {
+    let given = decision.ruling.points()?;
+    let id = &question.id;
+    let warning = if let Some(level) = &decision.level {
+        let now = decision.points_by(rubric).filter(|now| *now != given)?;
+        format!(
+            "the rubric of `{id}` now gives {now} instead of {given} for “{}”, and so do the marks of {STUDENTS}",
+            level.comment
+        )
+    } else {
+        let is_quoted =
+            |words: &str| decision.scope.is_none() && !words.is_empty() && one_line(words) == decision.comment;
+        let (now, _) = rubric.iter().find(|(points, words)| *points != given && is_quoted(words))?;
+        format!(
+            "the rubric of `{id}` gives {now} for “{}”, but the marks of {STUDENTS} are from an earlier release, and keep {given}",
+            decision.comment
+        )
+    };
+    Some(Concern::warning(subject.clone(), warning))
+}

@@ -1,0 +1,189 @@
+//! Keeps the course system's exports in order. Tutors pass them whenever they like, and an older one must never undo a newer one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use classroom::course::{Enrolled, Gradebook};
+use classroom::due::moment;
+use jiff::Timestamp;
+use lab_runner::assignment::{Class, modified};
+use lab_runner::error::CliError;
+
+use super::record::{self, Record};
+use crate::gradebook::{REPORTS, Store};
+use crate::grader::reports;
+
+/// An export that came with a download.
+pub(super) struct Export {
+    pub name: String,
+    pub bytes: Vec<u8>,
+    /// When it was saved.
+    pub made: Timestamp,
+}
+
+impl Export {
+    /// `path` is where it's on disk, unless it's in an archive.
+    pub fn new(name: String, bytes: Vec<u8>, path: Option<&Path>) -> Self {
+        let now = Timestamp::now();
+        Self { name, bytes, made: path.and_then(modified).map_or(now, |made| made.min(now)) }
+    }
+}
+
+/// What a gradebook knows of the roster and the exports.
+#[derive(Default)]
+pub(super) struct History<'s> {
+    store: Option<&'s Store>,
+    records: Vec<Record>,
+    pub warnings: Vec<String>,
+}
+
+impl<'s> History<'s> {
+    /// Reads it, and lets `class` recognize the students whose names or addresses have changed.
+    pub fn open(store: Option<&'s Store>, class: &mut Class) -> Result<Self, CliError> {
+        let Some(store) = store.filter(|store| store.exists()) else { return Ok(Self::default()) };
+        let records = record::all(store, class)?;
+
+        let mut students = Vec::from_iter(records.iter().flat_map(|record| record.students.iter().cloned()));
+        if students.is_empty() {
+            students = reports::previous(&class.folder.join(REPORTS)).students();
+        }
+        class.remember(&students)?;
+        Ok(Self { store: Some(store), records, warnings: Vec::new() })
+    }
+
+    /// Gives `class` the exports that were passed last, unless a newer one has become the roster.
+    pub fn add_latest(&self, class: &mut Class) -> Result<(), CliError> {
+        let Some(record) = self.records.iter().rfind(|record| !record.exports.is_empty()) else { return Ok(()) };
+        let roster = record::roster_digest(class, 0);
+        let has_new_roster = !roster.is_empty() && roster != record.roster;
+
+        // Their times are those of the work that they came with.
+        let times = class.times.clone();
+        for export in &record.exports {
+            let book = self.read(export, class)?;
+            let is_newer =
+                |(roster, _): &(Gradebook, _)| book.cmp_by_content(roster, class.assignment.due.as_ref()).is_gt();
+            if !has_new_roster || class.gradebooks.iter().any(is_newer) {
+                class.add_gradebook(self.newest(book, class)?)?;
+            }
+        }
+        class.times = times;
+        Ok(())
+    }
+
+    /// Adds an export that came with a download to `class`. It dates that work even if the gradebook has a newer one.
+    pub fn add(&mut self, mut book: Gradebook, export: &Export, class: &mut Class) -> Result<(), CliError> {
+        let known = self.made(&(export.name.clone(), lab_runner::digest::key(&[&export.bytes])));
+        book.made = known.or(Some(export.made));
+        let last = self.records.iter().flat_map(|record| record.exports.last()).next_back();
+        if let Some(last) = last.and_then(|last| self.read(last, class).ok()).filter(|last| is_renumbered(last, &book))
+        {
+            self.warnings.push(format!(
+                "{} has other participant numbers than {}, so one of them is another assignment's",
+                book.file, last.file
+            ));
+        }
+
+        let newest = self.newest(book.clone(), class)?;
+        let is_unchanged = |(own, new): (&Enrolled, &Enrolled)| own.cells == new.cells;
+        if book.students.iter().zip(&newest.students).all(is_unchanged) {
+            return class.add_gradebook(newest);
+        }
+
+        self.warnings.push(format!(
+            "{} is older than {} in the gradebook, so its statuses and grades aren't used",
+            book.file, newest.file
+        ));
+        class.add_gradebook(book)?;
+        class.gradebooks.pop();
+        let times = class.times.clone();
+        class.add_gradebook(newest)?;
+        class.times = times;
+        Ok(())
+    }
+
+    /// Returns the newest export that has any of `book`'s rows. Moodle's worksheet may list only one tutor's group, so it gets
+    /// the other students' latest rows.
+    fn newest(&self, mut book: Gradebook, class: &Class) -> Result<Gradebook, CliError> {
+        let mut seen = BTreeSet::new();
+        let mut oldest_row = book.made;
+        for export in self.records.iter().flat_map(|record| &record.exports).rev().filter(|export| seen.insert(*export))
+        {
+            let Some(store) = self.store else { break };
+            let Ok(mut other) = class.parse_roster(export.0.as_ref(), &store.file(&export.1)?.1) else { continue };
+            if book.system().is_none() || (other.system(), other.is_anonymous()) != (book.system(), book.is_anonymous())
+            {
+                continue;
+            }
+
+            other.made = self.made(export);
+            let order = other.cmp_by_content(&book, class.assignment.due.as_ref()).then(other.made.cmp(&book.made));
+            if order.is_gt() && have_common_rows(&book, &other) {
+                std::mem::swap(&mut book, &mut other);
+                other.made = std::mem::replace(&mut oldest_row, book.made);
+            }
+
+            let rows = book.students.len();
+            let made = other.made;
+            fill_in(&mut book, other, class);
+            if book.students.len() > rows {
+                oldest_row = oldest_row.min(made);
+            }
+        }
+        book.made = oldest_row;
+        Ok(book)
+    }
+
+    fn read(&self, export: &(String, String), class: &Class) -> Result<Gradebook, CliError> {
+        let bytes = self.store.map(|store| store.file(&export.1)).transpose()?.unwrap_or_default().1;
+        let mut book = class.parse_roster(export.0.as_ref(), &bytes)?;
+        book.made = self.made(export);
+        Ok(book)
+    }
+
+    /// Returns the earliest time at which the export with this name and digest is known to have existed.
+    fn made(&self, export: &(String, String)) -> Option<Timestamp> {
+        let time_in = |record: &Record| {
+            let at = record.exports.iter().position(|other| other == export)?;
+            moment(record.made.get(at).unwrap_or(&record.time))
+        };
+        self.records.iter().filter_map(time_in).min()
+    }
+}
+
+/// Another assignment's worksheet, passed by mistake, has other participant numbers.
+fn have_common_rows(one: &Gradebook, other: &Gradebook) -> bool {
+    let ids: BTreeMap<_, _> = one.students.iter().map(|row| (&row.student.id, &row.number)).collect();
+    other.students.iter().any(|row| ids.get(&row.student.id) == Some(&&row.number))
+}
+
+fn is_renumbered(one: &Gradebook, other: &Gradebook) -> bool {
+    let addresses =
+        BTreeSet::from_iter(one.students.iter().map(|row| &row.student.email).filter(|email| !email.is_empty()));
+    let has_same_people = other.students.iter().any(|row| addresses.contains(&row.student.email));
+    one.moodle().is_some() && other.moodle().is_some() && has_same_people && !have_common_rows(one, other)
+}
+
+/// Adds the rows of an `earlier` worksheet for the students whom `book` doesn't list.
+fn fill_in(book: &mut Gradebook, earlier: Gradebook, class: &Class) {
+    // Without names, it's unknown whose rows are missing.
+    let has_names =
+        |book: &Gradebook| !book.is_anonymous() && book.students.iter().all(|row| !row.student.name.is_empty());
+    if book.moodle().is_none() || earlier.header != book.header || !has_names(book) || !has_names(&earlier) {
+        return;
+    }
+
+    let person = |row: &Enrolled| {
+        if row.student.email.is_empty() { row.student.name.clone() } else { row.student.email.clone() }
+    };
+    let keys =
+        |row: &Enrolled| [Some(row.student.id.clone()), Some(person(row)), row.number.clone()].into_iter().flatten();
+    let listed = BTreeSet::from_iter(book.students.iter().flat_map(keys));
+    let is_enrolled = |row: &Enrolled| {
+        class.roster.students.is_empty()
+            || class.directory.find_any(&[row.student.email.clone(), row.student.name.clone()]).is_some()
+    };
+    book.students.extend(
+        earlier.students.into_iter().filter(|row| keys(row).all(|key| !listed.contains(&key)) && is_enrolled(row)),
+    );
+}

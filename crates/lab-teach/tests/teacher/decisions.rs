@@ -1,0 +1,186 @@
+//! What a decision is about: a group's work, a level of the rubric, a total, and a person.
+
+use classroom::report::Topic;
+use lab_teach::marking::Action;
+use lab_teach::marking::view::Item;
+
+use crate::course::{Course, give, sheet, zip};
+
+pub const QUESTION: &str = "[[question]]\nid = \"why\"\ntext = \"Why?\"\npoints = 4\n\
+                            rubric = [{ points = 4, comment = \"Right.\" }, { points = 1, comment = \"Half the story.\" }]\n";
+
+/// Returns a sheet that solves the exercise, and has this written answer.
+pub fn written(students: &str, answer: &str) -> Vec<u8> {
+    [sheet(students, "right"), format!("\n```text {{question=why}}\n{answer}\n```\n").into()].concat()
+}
+
+/// Returns a course in which Ann and Ben have handed in together, and Cam has the same words on a sheet of their own.
+fn course() -> Course {
+    let course = Course::new();
+    course.configure(QUESTION);
+    course.write("in/ann.md", written("ann, ben", "Its node was drained at noon."));
+    course.hand_in("in/cam.md", written("cam", "its node was drained at  noon"));
+    course
+}
+
+fn mark(course: &Course, item: &str, points: &str, comment: &str) -> String {
+    course.marker("teacher").decide(&[item.into()], &give(points), comment).unwrap().remove(0).id
+}
+
+fn item(course: &Course, name: &str) -> Item {
+    let marker = course.marker("teacher");
+    marker.item(&marker.find(name).unwrap())
+}
+
+#[test]
+fn a_groups_answer_is_marked_once_for_all_unless_the_marker_says_otherwise() {
+    let course = course();
+    assert_eq!(
+        Vec::from_iter(course.marker("teacher").queue().into_iter().map(|entry| entry.who)),
+        ["ann, ben", "cam"]
+    );
+    course.decide("ann/why", give("3"));
+    let regrade = course.decide("ben/why", give("2"));
+    assert_eq!(course.totals(), "3 3 open 0 0");
+    course.marker("teacher").undo(&regrade).unwrap();
+    assert_eq!(course.totals(), "4 4 open 0 0");
+
+    course.marker("teacher").decide_for(&["ben/why".into()], &give("0"), "", true).unwrap();
+    assert_eq!(course.totals(), "4 1 open 0 0");
+    // A later mark for the group doesn't undo that unnoticed.
+    course.decide("ann/why", give("4"));
+    assert_eq!(course.totals(), "5 open open 0 0");
+    course.decide("ben/why", give("4"));
+    assert_eq!(course.totals(), "5 5 open 0 0");
+}
+
+#[test]
+fn a_partner_who_is_added_later_gets_the_works_mark() {
+    let course = course();
+    course.decide("cam/why", give("3"));
+    course.decide("cam.md", Action::Assign("cam,dot".into()));
+    assert_eq!(course.totals(), "open open 4 4 0");
+}
+
+#[test]
+fn a_mark_follows_its_level_of_the_rubric() {
+    let course = course();
+    mark(&course, "ann/why", "1", "Half the story. Who drained it?");
+    mark(&course, "cam/why", "1", "See me.");
+    course.edit("assignment.toml", "points = 1, comment", "points = 2, comment");
+    assert_eq!(course.totals(), "3 3 2 0 0");
+    assert!(
+        course.grade("in").warnings[0]
+            .ends_with("2 instead of 1 for “Half the story.”, and so do the marks of ann, ben")
+    );
+    assert!(item(&course, "ben/why").history.last().unwrap().text.contains("(now 2, by the rubric)"));
+
+    course.configure(&QUESTION.replace("Half the story.", "Incomplete."));
+    assert_eq!(course.totals(), "2 2 2 0 0");
+    course.configure(&QUESTION.replace("1, comment = \"Half the story.", "2, comment = \"Incomplete."));
+    assert!(item(&course, "ann/why").why.unwrap().ends_with("the rubric no longer has that level"));
+}
+
+#[test]
+fn a_total_buries_neither_an_unmarked_answer_nor_a_later_mark() {
+    let course = course();
+    course.decide("cam", give("2"));
+    assert_eq!(course.totals(), "open open open 0 0");
+
+    let answer = course.decide("cam/why", give("4"));
+    assert_eq!(
+        item(&course, "cam").why.unwrap(),
+        "teacher gave 2 in total, without knowing the points that the answers have now"
+    );
+    course.decide("cam", give("4.5"));
+    assert_eq!(course.totals(), "open open 4.5 0 0");
+
+    course.marker("teacher").undo(&answer).unwrap();
+    assert_eq!(course.totals(), "open open open 0 0");
+}
+
+#[test]
+fn a_total_in_the_settings_stays_final_until_somebody_marks_an_answer() {
+    let course = course();
+    course.configure(&format!(
+        "{QUESTION}[[adjustment]]\nstudent = \"cam\"\npoints = 2\n[[adjustment]]\nstudent = \"cam\"\nexercise = \"restart-never\"\npoints = 0\n"
+    ));
+    assert!(course.grade("in").warnings.concat().contains("nobody has marked their written answers"));
+    assert_eq!(course.totals(), "open open 2 0 0");
+    course.decide("cam/why", give("4"));
+    assert_eq!(course.totals(), "open open open 0 0");
+}
+
+#[test]
+fn the_marker_sees_all_that_was_handed_in() {
+    let course = course();
+    let quoting = "I listed the nodes:\n```\nworker1 Down\n```\nSo it missed its heartbeats.";
+    course.hand_in("in/dot.md", written("dot", quoting));
+    assert_eq!(item(&course, "dot/why").answer, quoting);
+
+    let files =
+        [("hw/sheet.md", written("eli", "")), ("why.txt", "It was down.".into()), ("photo.png", vec![0x89, 0, 0xff])];
+    course.hand_in("in/eli.zip", zip(&files));
+    let Item { why, handed_in, .. } = item(&course, "eli/why");
+    assert_eq!(why.unwrap(), "the block is empty, but `photo.png` may be the answer");
+    assert_eq!(Vec::from_iter(handed_in.iter().skip(1).map(|file| file.text.as_deref())), [None, Some("It was down.")]);
+}
+
+#[test]
+fn a_file_that_the_commands_use_is_no_written_answer() {
+    let course = course();
+    let sheet = String::from_utf8(written("eli", "")).unwrap().replace("right", "right < stack.yml");
+    course.hand_in("in/eli.zip", zip(&[("sheet.md", sheet.into()), ("stack.yml", "services:".into())]));
+    assert_eq!(course.totals(), "open open open 0 1");
+}
+
+#[test]
+fn equal_written_answers_are_reported_unless_they_are_a_groups() {
+    let [found] = &course().grade("in").matches[..] else { panic!("not one match") };
+    assert_eq!((found.students.join(" ").as_str(), found.with_book), ("ann cam", false));
+}
+
+#[test]
+fn equal_commands_with_different_results_are_a_question() {
+    let course = Course::new();
+    course.write("in/ann.md", sheet("ann", "lucky\n#: exit 0"));
+    course.hand_in("in/ben.md", sheet("ben", "lucky"));
+    assert_eq!((course.totals().as_str(), course.topics()), ("1 open 0 0 0", vec![Topic::Replay]));
+}
+
+#[test]
+fn a_student_stays_the_same_when_their_address_or_name_changes() {
+    let course = Course::new();
+    course.write("roster.csv", "name,email\nAnn Oak,oak@example.org\nBen Elm,elm@example.org\n");
+    course.write("in/a.md", sheet("oak@example.org", "third"));
+    course.hand_in("in/Ben Elm.md", sheet("", "right"));
+    course.decide("Ann Oak/restart-never", give("0.5"));
+
+    for (old, new) in [("oak@", "ann@"), ("Ben Elm", "Ben Ash"), ("Ann Oak", "Ann Fir"), ("ann@", "fir@")] {
+        course.edit("roster.csv", old, new);
+        assert_eq!((course.totals().as_str(), course.topics()), ("0.5 1", vec![]), "{new}");
+        course.receive("in");
+    }
+}
+
+#[test]
+fn a_namesake_inherits_nothing_and_is_told_apart() {
+    let course = Course::new();
+    course.configure(QUESTION);
+    course.write("roster.csv", "name,email\nKim,one@example.org\nKim,two@example.org\n");
+    course.hand_in("in/a.md", written("one@example.org", "Drained."));
+    assert_eq!(course.marker("teacher").queue()[0].who, "Kim (one@example.org)");
+
+    course.edit("roster.csv", "one@", "three@");
+    assert_eq!(course.topics(), [Topic::File]);
+}
+
+#[test]
+fn a_doubtful_time_can_be_set_by_the_students_name() {
+    let course = Course::with_late_rule();
+    course.edit("assignment.toml", "2026", "2020");
+    course.hand_in("in/ann.md", sheet("ann", "right"));
+    assert!(item(&course, "ann:status").needs_date);
+    course.decide("ann:status", Action::Date("2020-12-21 10:00".into()));
+    assert_eq!(course.totals(), "0.9 0 0 0 0");
+}

@@ -1,0 +1,200 @@
+//! What a course system has, and what the teacher is told about the difference.
+
+use std::fs::File;
+use std::time::SystemTime;
+
+use classroom::csv;
+use classroom::report::published::{Difference, Remedy};
+use lab_teach::marking::Action;
+
+use crate::course::{Course, STUDENTS, content, give, sheet};
+
+/// A course system with one assignment of 100 points. As Moodle, it imports as version 5.3 does.
+pub struct System {
+    pub is_moodle: bool,
+    /// Each student's grade, and the minute in which it was last changed.
+    pub grades: [(String, usize); 5],
+    minute: usize,
+}
+
+impl System {
+    pub fn new(is_moodle: bool) -> Self {
+        Self { is_moodle, grades: Default::default(), minute: 0 }
+    }
+
+    pub fn set(&mut self, student: usize, grade: &str) {
+        self.minute += 2;
+        self.grades[student] = (grade.to_owned(), self.minute);
+    }
+
+    fn time(minute: usize) -> String {
+        if minute == 0 { "-".into() } else { format!("21 December 2026 {}:{:02}", minute / 60, minute % 60) }
+    }
+
+    pub fn export(&self) -> (String, SystemTime) {
+        let mut text = match self.is_moodle {
+            true => {
+                "Identifier,Full name,Email address,Status,Grade,Maximum Grade,Grade can be changed,\
+                     Last modified (submission),Last modified (grade),Feedback comments\n"
+            }
+            false => "Student,ID,SIS Login ID,Section,Week 3 (9)\nPoints Possible,,,,100\n",
+        }
+        .to_owned();
+        for ((id, (grade, changed)), number) in STUDENTS.iter().zip(&self.grades).zip(10..) {
+            text += &match self.is_moodle {
+                true => format!(
+                    "Participant {number},{id},{id}@example.org, - ,{grade},100.00,Yes,-,{},\n",
+                    Self::time(*changed)
+                ),
+                false => format!("{id},{number},{id},S,{grade}\n"),
+            };
+        }
+        (text, SystemTime::now())
+    }
+
+    pub fn upload(&mut self, course: &Course) {
+        let text = course.read(if self.is_moodle { "grades/moodle.csv" } else { "grades/canvas.csv" });
+        for row in csv::read("", &text).0.iter().skip(1) {
+            let student = STUDENTS.iter().position(|id| row.cells[2].starts_with(id)).unwrap();
+            let grade = &row.cells[4];
+            let is_skipped = self.is_moodle
+                && (["", "0"].contains(&grade.as_str())
+                    || row.cells[8].trim_start_matches('\'') != Self::time(self.grades[student].1));
+            if !is_skipped && *grade != self.grades[student].0 {
+                self.set(student, grade);
+            }
+        }
+    }
+}
+
+pub fn with_addresses() -> Course {
+    let course = Course::new();
+    course.write("roster.csv", format!("id,email\n{}", STUDENTS.map(|id| format!("{id},{id}@example.org\n")).concat()));
+    course
+}
+
+/// Does what `mark publish` does, and returns the differences and the warnings.
+pub fn publish(course: &Course, export: Option<&(String, SystemTime)>) -> (Vec<Difference>, String) {
+    let mut marker = course.marker("teacher");
+    let mut warnings = Vec::new();
+    if let Some((text, saved)) = export {
+        let name = format!("export-{}.csv", saved.duration_since(SystemTime::UNIX_EPOCH).unwrap().as_nanos());
+        course.write(&name, text);
+        File::options().write(true).open(course.path(&name)).unwrap().set_modified(*saved).unwrap();
+        warnings = marker.add_export(&course.path(&name), &content()).unwrap();
+    }
+    let (mut written, results) = marker.write_reports(false).unwrap();
+    (written.published.remove(0).differences, [warnings, results.warnings].concat().join("\n"))
+}
+
+fn remedies(course: &Course, system: &System) -> Vec<(String, Remedy)> {
+    publish(course, Some(&system.export())).0.into_iter().map(|one| (one.student, one.remedy)).collect()
+}
+
+/// Returns a course in which everybody has full points, and a course system that has those.
+fn published(is_moodle: bool) -> (Course, System) {
+    let course = with_addresses();
+    STUDENTS.iter().for_each(|id| course.write(&format!("in/{id}.md"), sheet(id, "right")));
+    course.receive("in");
+
+    let mut system = System::new(is_moodle);
+    assert_eq!(remedies(&course, &system), STUDENTS.map(|id| (id.to_owned(), Remedy::Upload)));
+    system.upload(&course);
+    assert_eq!(remedies(&course, &system), []);
+    (course, system)
+}
+
+#[test]
+fn canvas_gets_an_excuse_and_its_end() {
+    let (course, mut system) = published(false);
+    let excuse = course.decide("ann", Action::Excuse);
+    system.set(1, "EX");
+    assert_eq!(remedies(&course, &system), [("ann".into(), Remedy::Upload), ("ben".into(), Remedy::Enter)]);
+    system.upload(&course);
+    assert_eq!(system.grades[0].0, "EX");
+
+    course.marker("teacher").undo(&excuse).unwrap();
+    remedies(&course, &system);
+    system.upload(&course);
+    assert_eq!([&system.grades[0].0, &system.grades[1].0], ["100", "EX"]);
+}
+
+#[test]
+fn the_teacher_is_told_what_moodle_does_not_import() {
+    let (course, mut system) = published(true);
+    course.decide("ann", Action::Excuse);
+    course.decide("ben", give("0"));
+    let (_, warnings) = publish(&course, None);
+    assert!(
+        warnings.contains("a grade for ann, whom you have excused") && warnings.contains("check that of ben"),
+        "{warnings}"
+    );
+
+    system.upload(&course);
+    assert_eq!(remedies(&course, &system), [("ann".into(), Remedy::Remove), ("ben".into(), Remedy::CheckZero)]);
+    system.set(0, "");
+    system.set(1, "0.00");
+    assert_eq!(remedies(&course, &system), []);
+}
+
+#[test]
+fn a_grade_that_may_have_been_uploaded_since_the_export_is_a_difference() {
+    let (course, _) = published(true);
+    let mistake = course.decide("ann", give("0.5"));
+    publish(&course, None);
+    course.marker("teacher").undo(&mistake).unwrap();
+
+    let [difference] = &publish(&course, None).0[..] else { panic!("not one difference") };
+    assert_eq!([&difference.exported, &difference.written.concat(), &difference.mark], ["100", "50", "100"]);
+}
+
+#[test]
+fn any_tutor_can_replace_a_grade_that_another_uploaded() {
+    let (course, mut system) = published(true);
+    let other = with_addresses();
+    other.pull(&course);
+    other.decide("ann", give("0.5"));
+    assert_eq!(remedies(&other, &system), [("ann".into(), Remedy::Upload)]);
+    system.upload(&other);
+    assert_eq!(system.grades[0].0, "50");
+}
+
+#[test]
+fn an_older_worksheet_never_undoes_a_newer_one() {
+    let (course, mut system) = published(true);
+    let (old, _) = system.export();
+    let extended = old.replacen(" - ", "Extension granted until: 24 December 2026 10:00", 1);
+    system.set(1, "40");
+
+    for (newer, expected) in [(extended, "extended to"), (system.export().0, "`40`")] {
+        publish(&course, Some(&(newer, SystemTime::now())));
+        // It's saved from an email, so its file is the newest.
+        let (_, warnings) = publish(&course, Some(&(format!("{old}\n"), SystemTime::now())));
+        assert!(warnings.contains("is older than"), "{warnings}");
+
+        let marker = course.marker("teacher");
+        let said = format!("{:?} {:?}", marker.results.remarks, marker.results.matters());
+        assert!(said.contains(expected), "{said}");
+    }
+}
+
+#[test]
+fn an_older_export_of_canvas_does_not_hide_a_persons_grade() {
+    let (course, mut system) = published(false);
+    let old = system.export();
+    system.set(1, "40");
+    remedies(&course, &system);
+    assert_eq!(publish(&course, Some(&old)).0[0].exported, "40");
+    assert!(!course.read("grades/canvas.csv").contains("ben"));
+}
+
+#[test]
+fn another_assignments_worksheet_gets_a_warning_and_is_easily_replaced() {
+    let (course, system) = published(true);
+    let (right, saved) = system.export();
+    let (_, warnings) = publish(&course, Some(&(right.replace("Participant 1", "Participant 7"), SystemTime::now())));
+    assert!(warnings.contains("other participant numbers"), "{warnings}");
+
+    publish(&course, Some(&(right, saved)));
+    assert!(course.read("grades/moodle.csv").contains("Participant 10"));
+}
