@@ -176,7 +176,7 @@ fn canvass_download_becomes_a_gradebook_import() {
 
     // Canvas flags late work but gives no time, so those grades wait for the teacher.
     let printed = teacher.run("grade submissions --trusted", 1);
-    assert!(printed.contains("the late penalty of 53, 54, somebody is unknown"), "{printed}");
+    assert!(printed.contains("the late penalty of 53, 54 is unknown"), "{printed}");
     assert_eq!(points_by_login(), "aquill=5 aquill2=0 emoss=5 flund=5");
 
     // The teacher can waive the penalty.

@@ -59,7 +59,7 @@ fn decisions_last_and_work_adds_up() {
     killed.kill().unwrap();
     killed.wait().unwrap();
     fs::remove_dir_all(teacher.cwd.join("in")).unwrap();
-    teacher.expect("grade --trusted", 1, &["points of ada", "points of bob"]);
+    teacher.expect("grade --trusted", 1, &["points of ada, bob for `note`"]);
 
     teacher.expect("grade --trusted --student ada --accept-replays", 0, &[]);
     assert!(!teacher.expect("grade --trusted", 1, &["points of bob"]).contains("points of ada"));

@@ -55,7 +55,10 @@ impl Evidence {
         results.messages.clone_from(&self.messages);
         results.matches.clone_from(&self.matches);
         results.given = Some(self.previous.given(log.publications()));
-        results.warnings = doubts::unapplied_penalties(&self.assignment, &results.class.grades);
+        let with_student =
+            if self.is_trial() || self.roster.students.is_empty() { usize::MAX } else { self.roster.students.len() };
+        let grades = &results.class.grades;
+        results.warnings = doubts::unapplied_penalties(&self.assignment, &grades[..with_student.min(grades.len())]);
         results.raise(&marking.concerns);
 
         // These depend on which grades are withheld.

@@ -271,7 +271,7 @@ impl Owners {
             return;
         }
 
-        let advice = "list its members under `groups` or [owners]";
+        let advice = "list its members under `groups`, or assign the file to them";
         // The file may have a romanized form of the name, which can't be compared.
         let may_be_romanized = name.is_empty() || !name.is_ascii();
         let has_group_number = owner.contains(|c: char| c.is_ascii_digit());

@@ -131,8 +131,24 @@ fn is_sending_option(arg: &str) -> bool {
     }
 }
 
-/// Returns whether a line selects lines by their position or at random. Docker orders logs by arrival, and many lists by random IDs.
-pub(crate) fn picks_by_position(line: &str) -> bool {
+/// Returns the position of the first line that uses a part of Docker's output which it picks by position, or a random one. Docker
+/// orders logs by arrival, and many lists by random IDs.
+pub(crate) fn first_by_chance<'l>(mut lines: impl Iterator<Item = &'l str>) -> Option<usize> {
+    // The files that hold such output count as sources too.
+    let mut sources = Vec::from(["docker ", "shuf", "$RANDOM"].map(str::to_owned));
+    lines.position(|line| {
+        let has_source = sources.iter().any(|source| line.contains(source));
+        let outputs = shell::calls(line).into_iter().filter(|_| has_source).flat_map(|call| call.outputs);
+        sources.extend(
+            outputs
+                .filter_map(|path| Some(path.rsplit('/').next()?.to_owned()))
+                .filter(|name| !["", "null"].contains(&&**name)),
+        );
+        has_source && !only_reads(line) && picks_by_position(line)
+    })
+}
+
+fn picks_by_position(line: &str) -> bool {
     let calls = shell::calls(line);
     let parts = calls
         .iter()
@@ -342,5 +358,13 @@ mod tests {
             &["docker exec -it a sh", "docker login r"],
             &["docker exec -it a ls", "docker login -p x r"],
         );
+    }
+
+    #[test]
+    fn only_a_pick_from_dockers_output_depends_on_chance() {
+        let first = |answer: &str| first_by_chance(answer.lines());
+        assert_eq!(first("docker ps | head -1\ndocker service logs a | tail -1 > b"), Some(1));
+        assert_eq!(first("docker service logs a > /tmp/all\ncd /tmp\nhead -1 all > b"), Some(2));
+        assert_eq!(first("docker ps > /dev/null\necho $(tail -n 1 own.log) > /dev/null"), None);
     }
 }

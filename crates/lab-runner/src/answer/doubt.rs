@@ -41,11 +41,15 @@ impl Difference {
                 Some(Self { command, what: "failed in the lab, but not in the replay".to_owned(), did_more: true })
             }
             (_, Some(0), end) if *end != End::Exit(0) => did_less(format!("failed in the replay: {}", failure(ran))),
-            _ if classify::picks_by_position(&ran.command) => {
-                did_less("picks lines by their position, and their order can differ from cluster to cluster".to_owned())
-            }
             _ => None,
         }
+    }
+
+    /// Returns the first command whose effect depends on the order of Docker's output, or on chance.
+    pub(crate) fn by_chance(commands: &[Command]) -> Option<Self> {
+        let command = classify::first_by_chance(commands.iter().map(|command| command.line.as_str()))?;
+        let what = "picks lines by their position, and their order can differ from cluster to cluster".to_owned();
+        Some(Self { command, what, did_more: false })
     }
 }
 

@@ -266,6 +266,7 @@ impl Executor<'_> {
             answered.commands.push(done);
             self.report_lost_nodes_after(commands, index);
         }
+        answered.differences.extend(Difference::by_chance(commands));
         answered
     }
 

@@ -33,7 +33,9 @@ impl Import {
         let bytes = folder::read_inside(course, &path)
             .ok_or_else(|| wrong("it can't be read, is outside the course's folder, or is larger than 1 MiB".into()))?;
         let read = |format: &RosterFormat| Gradebook::read(&path.to_string_lossy(), &bytes, format);
-        let book = read(&RosterFormat::default()).or_else(|_| read(&RosterFormat::by_first_column())).map_err(CliError::other)?;
+        let book = read(&RosterFormat::default())
+            .or_else(|_| read(&RosterFormat::by_first_column()))
+            .map_err(CliError::other)?;
         if !book.notes.is_empty() {
             return Err(CliError::diagnostics(&book.notes));
         }
