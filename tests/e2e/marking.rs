@@ -5,22 +5,28 @@ use std::fs;
 use std::path::Path;
 use std::process::Stdio;
 
+use classroom::assignment::Assignment;
 use classroom::{Files, archive, csv};
 use serde_json::Value;
 
 use crate::serve::Book;
 use crate::support::{Account, Browser, has_web_libraries, users};
 
-const FIXTURE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/gradebook-1");
+const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures");
 const WORKSHEET: &str = "Identifier,Full name,Email address,Status,Grade,Maximum Grade,Grade can be changed,\
                          Last modified (submission),Last modified (grade),Feedback comments\n";
 const MARKUP: &str = "<img src=x onerror='window.ran = true'>";
 
 /// Returns a teacher in the folder of an assignment with an exercise of 8 points and a written question of 2.
 fn teacher(with_gradebook: bool) -> Account {
+    from_fixture("gradebook-1", with_gradebook)
+}
+
+fn from_fixture(name: &str, with_gradebook: bool) -> Account {
+    let fixture = Path::new(FIXTURES).join(name);
     let mut teacher = Account::new(users().pop().unwrap());
-    for entry in walkdir::WalkDir::new(FIXTURE).into_iter().flatten().filter(|entry| entry.file_type().is_file()) {
-        let name = entry.path().strip_prefix(FIXTURE).unwrap();
+    for entry in walkdir::WalkDir::new(&fixture).into_iter().flatten().filter(|entry| entry.file_type().is_file()) {
+        let name = entry.path().strip_prefix(&fixture).unwrap();
         if with_gradebook || !name.starts_with("hw/gradebook") {
             teacher.write(name, fs::read(entry.path()).unwrap());
         }
@@ -41,6 +47,85 @@ fn sheet(student: &str, word: &str, written: &str) -> String {
 fn a_gradebook_of_version_1_keeps_its_marks() {
     let rows = ["ada,Ada Quill,,6,6,10,60", "bob,Bob Marsh,,8,8,10,80", "cy,Cy Reed,,excused,0,0,"];
     teacher(true).expect("class table ..", 0, &rows);
+}
+
+#[test]
+fn a_mark_of_version_1_stays_with_its_student_and_its_points() {
+    let teacher = teacher(true);
+    let settings = fs::read_to_string(teacher.cwd.join("assignment.toml")).unwrap();
+    teacher.write("hw/assignment.toml", settings.replace("{ points = 2,", "{ points = 1.5,"));
+    teacher.expect("class table ..", 0, &["ada,Ada Quill,,6,", "bob,Bob Marsh,,8,"]);
+}
+
+#[test]
+fn a_gradebook_of_version_2_keeps_its_marks_and_what_was_published() {
+    let teacher = from_fixture("gradebook-2", true);
+    let rows = [",8.5,10,10,10,100,hw", ",7.5,5,7.5,10,75,oral", ",9,6,9,10,90,oral", ",excused,7,7,10,70,none"];
+    teacher.expect("class table ..", 0, &rows);
+    teacher.expect(
+        "mark publish",
+        0,
+        &["4 differences", "nothing or 80 or 90 -> 75", "nothing -> excused", "canvas.csv"],
+    );
+
+    let upload = fs::read_to_string(teacher.cwd.join("grades/canvas.csv")).unwrap();
+    teacher.write("hw/after.csv", upload.replacen('\n', "\nPoints Possible,,,,100\n", 1));
+    teacher.expect("mark publish after.csv", 0, &["after.csv", "0 differences"]);
+    teacher.expect("mark publish ../roster.csv", 2, &["no export of Moodle, Canvas or Blackboard"]);
+}
+
+#[test]
+fn a_check_that_the_teacher_tightens_is_no_question_about_each_student() {
+    needs!(Namespaces);
+    let teacher = teacher(false);
+    let lab = fs::read_to_string(teacher.cwd.join("exercises/note/lab.toml")).unwrap();
+    teacher.write("hw/exercises/note/lab.toml", lab.replace("expect = \"hello\"", "expect = { contains = \"hel\" }"));
+    teacher.expect("class handout", 0, &[]);
+    let blank = fs::read_to_string(teacher.cwd.join("handout/hw/sheet.md")).unwrap();
+    let edition = blank.lines().find(|line| line.contains("Edition")).unwrap();
+    for student in ["ada", "bob"] {
+        teacher.write(format!("hw/in/{student}.md"), format!("{edition}\n{}", sheet(student, "help", "")));
+    }
+    teacher.expect("grade in --trusted", 0, &["2 solved"]);
+
+    teacher.write("hw/exercises/note/lab.toml", lab);
+    teacher.expect("class update", 0, &[]);
+    teacher.expect("grade --trusted", 0, &["your update changed the checks of `note`", "2 sheets", "2 grades since"]);
+}
+
+#[test]
+fn a_failed_pick_from_dockers_output_is_a_question_without_the_labs_verdict() {
+    needs!(Namespaces);
+    let teacher = teacher(false);
+    let picked = sheet("ada", "$(docker network ls -q | head -1)", "");
+    teacher.write("hw/in/ada.md", picked.replace("#: check passed 1 of 1\n", ""));
+    teacher.write("hw/in/bob.md", picked.replace("ada", "bob").replace("passed 1", "passed 0"));
+    teacher.expect("grade in --trusted", 1, &["the points of ada for `note` aren't certain", "by their position"]);
+}
+
+#[test]
+fn the_books_solutions_are_public_and_its_values_are_no_hints() {
+    needs!(Namespaces);
+    let mut account = Account::new(users().pop().unwrap());
+    let settings = "format_version = 1\nid = 'hw'\ntitle = 'Homework'\nhints = false\n\
+                    exercise = [{ from = 'chapter-15/runbook' }]\nquestion = [{ id = 'why', text = 'Why *pause*?', points = 1 }]";
+    account.write("hw/assignment.toml", settings);
+    account.expect("class handout hw", 0, &["the book has the solution to `runbook`", "--incidents"]);
+
+    let frozen = fs::read(account.home.join("hw/frozen.json")).unwrap();
+    let assignment =
+        Assignment::read_frozen(&lab_runner::folder::read(&account.home.join("hw")).unwrap(), &frozen).unwrap();
+    let edition = assignment.edition_of("").unwrap();
+    let solution =
+        edition.exercises[0].step().solution.iter().map(|command| format!("{}$ {}\n", command.node, command.line));
+    account.write("hw/in/ada.md", format!("```console {{step=runbook}}\n{}```\n", String::from_iter(solution)));
+    account.expect("grade hw/in --trusted", 0, &["1 solved", "1  answer has the book's solution"]);
+
+    account.cwd = account.home.join("hw/handout/hw");
+    account.expect("learn --plain", 0, &["Why pause?", "Write your answer in the block"]);
+    let printed = account.expect("check", 1, &["not yet"]);
+    assert!(!printed.contains("wanted") && !printed.contains("web:1.0"), "{printed}");
+    account.expect("stop --discard", 0, &[]);
 }
 
 #[test]
@@ -165,17 +250,25 @@ fn a_class_goes_from_moodles_download_to_its_upload_by_keyboard() {
     at(browser, "s10/why", "");
     browser.until_text(".prose", MARKUP);
     assert_eq!(browser.value("window.ran"), Value::Null);
-    browser.types("2");
+    // A comment waits for its item, and follows the level's.
+    browser.types("p");
+    browser.press("Tab");
+    browser.types("Which disk?");
+    browser.press("Escape");
+    browser.types("j");
+    at(browser, "s11/why", "k");
+    at(browser, "s10/why", "2");
     (11..40).for_each(|number| at(browser, &format!("s{number}/why"), "1"));
     at(browser, "s18:course-grade", "p6\n");
 
     browser.until_text("[aria-busy=false] main", "Nothing needs you");
     browser.types("f");
+    browser.until_text(".differences", "upload the file");
     browser.click_text("main button", "Download moodle.csv");
     let (rows, _) = csv::read("", &String::from_utf8(browser.downloaded("moodle.csv")).unwrap());
     let grades: Vec<&str> = rows[1..].iter().map(|row| row.cells[4].as_str()).collect();
     assert_eq!(grades, [&["60", "80", "80", "80", "20", "80", "80", "100", "60.00"][..], &["100"; 21]].concat());
-    assert!(rows[6].cells[9].contains("Check the spelling."));
+    assert!(rows[6].cells[9].contains("Check the spelling.") && rows[1].cells[9].contains("stored? Which disk?"));
     teacher.expect("grade download.zip --roster worksheet.csv --trusted", 0, &["0 grades since"]);
 }
 

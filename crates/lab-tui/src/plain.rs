@@ -296,6 +296,12 @@ impl Reader {
             }
             StepKind::Exercise => print_line(&step.task),
         }
+        if let Some(homework) = self.active.homework().filter(|_| self.at + 1 == self.active.lab.steps.len()) {
+            let questions = homework.written_questions();
+            for line in prose::piece(&questions, WIDTH, &ASCII.colourless()) {
+                print_line(line.to_string().trim_end());
+            }
+        }
         if self.hidden.open_question(step).is_some() {
             print_line(ASK);
         }

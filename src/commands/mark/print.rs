@@ -84,10 +84,13 @@ pub fn published(written: &Written, open: usize, out: &Path, format: Format) -> 
         let saved = made.as_deref().map(|time| format!(", saved {}", minute(time))).unwrap_or_default();
         say!("{}", printable(&format!("Compared with {export}{saved}: {}.", count(differences.len(), "difference"))));
         let width = differences.iter().map(|one| one.student.chars().count()).max().unwrap_or(0);
-        for Difference { student, exported, written, mark, remedy, .. } in differences {
-            let mut there = if exported.is_empty() { "nothing".to_owned() } else { exported.clone() };
-            there.extend(written.iter().map(|grade| format!(" or {grade}")));
-            say!("{}", printable(&format!("  {student:width$}  {there:>9} -> {mark:7}  {}", remedy.advice())));
+        let grades = Vec::from_iter(differences.iter().map(possible_grades));
+        let grades_width = grades.iter().map(|text| text.chars().count()).max().unwrap_or(0);
+        for (Difference { student, mark, remedy, .. }, grades) in differences.iter().zip(grades) {
+            say!(
+                "{}",
+                printable(&format!("  {student:width$}  {grades:>grades_width$} -> {mark:7}  {}", remedy.advice()))
+            );
         }
     }
 
@@ -107,6 +110,11 @@ pub fn published(written: &Written, open: usize, out: &Path, format: Format) -> 
         say!("Afterwards, pass a new export to `swarmlab mark publish`, which confirms that the grades arrived.");
     }
     Ok(())
+}
+
+fn possible_grades(Difference { exported, written, .. }: &Difference) -> String {
+    let exported = if exported.is_empty() { "nothing" } else { exported };
+    Vec::from_iter([exported].into_iter().chain(written.iter().map(String::as_str))).join(" or ")
 }
 
 /// Says what the course system needs because of these decisions.

@@ -2,6 +2,7 @@
 
 use lab::table::{Sink, Table, cut};
 use lab::{ID_EXPECTED, is_id};
+use pulldown_cmark::{Event, Parser};
 
 use super::exceptions::points;
 use super::{Assignment, Plan};
@@ -68,10 +69,18 @@ impl Question {
         }
 
         let text = table.text("text", sink)?.trim().to_owned();
-        let title =
-            table.text("title", sink).unwrap_or_else(|| crate::text::cut(text.lines().next().unwrap_or_default(), 60));
+        let title = table.text("title", sink).unwrap_or_else(|| title_of(&text));
         Some(Self { id: table.text("id", sink)?, title, text, points: most, rubric })
     }
+}
+
+/// Returns the start of a question without its markup.
+fn title_of(text: &str) -> String {
+    let words = Parser::new(text.lines().next().unwrap_or_default()).filter_map(|event| match event {
+        Event::Text(words) | Event::Code(words) | Event::InlineHtml(words) => Some(words.into_string()),
+        _ => None,
+    });
+    crate::text::cut(&String::from_iter(words), 60)
 }
 
 impl Assignment {

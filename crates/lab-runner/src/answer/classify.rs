@@ -137,14 +137,15 @@ pub(crate) fn first_by_chance<'l>(mut lines: impl Iterator<Item = &'l str>) -> O
     // The files that hold such output count as sources too.
     let mut sources = Vec::from(["docker ", "shuf", "$RANDOM"].map(str::to_owned));
     lines.position(|line| {
-        let has_source = sources.iter().any(|source| line.contains(source));
-        let outputs = shell::calls(line).into_iter().filter(|_| has_source).flat_map(|call| call.outputs);
-        sources.extend(
-            outputs
-                .filter_map(|path| Some(path.rsplit('/').next()?.to_owned()))
-                .filter(|name| !["", "null"].contains(&&**name)),
-        );
-        has_source && !only_reads(line) && picks_by_position(line)
+        let has_source = |text: &str| sources.iter().any(|source| text.contains(source));
+        let mut pipelines = line.split("$(").flat_map(|part| part.split("&&")).flat_map(|part| part.split([';', '`']));
+        let picks = pipelines.any(|pipeline| has_source(pipeline) && picks_by_position(pipeline));
+
+        let outputs =
+            if has_source(line) { shell::calls(line) } else { Vec::new() }.into_iter().flat_map(|call| call.outputs);
+        let names = outputs.filter_map(|path| Some(path.rsplit('/').next()?.to_owned()));
+        sources.extend(names.filter(|name| !["", "null"].contains(&name.as_str())));
+        picks && !only_reads(line)
     })
 }
 
@@ -365,6 +366,6 @@ mod tests {
         let first = |answer: &str| first_by_chance(answer.lines());
         assert_eq!(first("docker ps | head -1\ndocker service logs a | tail -1 > b"), Some(1));
         assert_eq!(first("docker service logs a > /tmp/all\ncd /tmp\nhead -1 all > b"), Some(2));
-        assert_eq!(first("docker ps > /dev/null\necho $(tail -n 1 own.log) > /dev/null"), None);
+        assert_eq!(first("docker ps > /dev/null\ndocker rm $(tail -n 1 own.log) > /dev/null"), None);
     }
 }

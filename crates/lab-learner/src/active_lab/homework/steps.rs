@@ -35,7 +35,8 @@ impl Homework {
         self.introduction() + &BLOCK.repeat(self.exercises().len()) + &self.written_questions()
     }
 
-    fn written_questions(&self) -> String {
+    /// Returns the written questions of the sheet, in Markdown.
+    pub fn written_questions(&self) -> String {
         let sheet = std::fs::read(self.folder.join(sheet::FILE)).unwrap_or_default();
         let mut questions = sheet::prose::written(&classroom::decode(sheet::FILE, &sheet).unwrap_or_default());
         questions.retain(|question| question.id != Question::MESSAGE);

@@ -20,7 +20,7 @@ export function itemView(item) {
   const work = kind === "written" ? pane("Answer", answer, html`<p class="prose">${answer}</p>`) : pane("Handed in", answer, html`<pre>${lines}</pre>`);
 
   return html`<article id="item" tabindex="-1" aria-label=${`${who} ${title}`} data-item=${item.item}>
-      <h2>${[who, ...item.partners].join(", ")} <span class="quiet">${message(title)}</span> ${most ? html`<span class="points">${points ?? "–"} of ${most}</span>` : nothing}</h2>
+      <h2>${[who, ...item.partners].join(", ")} <span class="quiet">${title}</span> ${most ? html`<span class="points">${points ?? "–"} of ${most}</span>` : nothing}</h2>
       ${why ? html`<p class="why">${sentence(why)}</p>` : nothing}
       ${item.message ? html`<blockquote class="prose"><b>The student writes: </b>${item.message}</blockquote>` : nothing}
       <div class="panes">
@@ -149,7 +149,7 @@ function markControls(item) {
 
   return html`${presets.length ? html`<div class="row">${shortcuts}</div>` : nothing}
     ${item.can_accept ? html`<div class="row">${keyButton("A", accept, () => decide("accept"))}
-      <span class="quiet">This ${item.accepting}.</span></div>` : nothing}
+      ${item.why ? html`<span class="quiet">This ${item.accepting}.</span>` : nothing}</div>` : nothing}
     <form class="row" autocomplete="off" @submit=${onSubmit(({ points }) => decide({ give: points }))}>
       <label><kbd>P</kbd> ${kind === "student" ? "Total" : "Points"}
         <input name="points" required inputmode="decimal" size="4" aria-keyshortcuts="P"></label>
