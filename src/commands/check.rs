@@ -124,7 +124,9 @@ fn print_outcome(active: &ActiveLab, step: &Step, outcome: &Outcome, down_nodes:
              moment."
         ),
         Outcome::Failed(explanation) => {
-            say!("\nNot yet. Run `swarmlab hint {number}` for help.");
+            let help =
+                if step.hints.is_empty() { String::new() } else { format!(" Run `swarmlab hint {number}` for help.") };
+            say!("\nNot yet.{help}");
             suggest_step_after_demo(active, step);
             explanation.iter().for_each(|explanation| step::print_mismatch(step, explanation));
         }

@@ -184,6 +184,12 @@ fn execute(args: &Args) -> Result<(), CliError> {
         let end =
             if matches!(command, Command::Undo { .. }) { "undone".into() } else { format!("decision {}", decision.id) };
         say!("{}: {decision} ({end}).{}", decision.subject, totals(&marker, &decision.subject));
+        let is_excuse = matches!(decision.subject, Subject::Excuse(_));
+        if let Some(excuse) =
+            decision.subject.student().and_then(|student| marker.excuse_of(student)).filter(|_| !is_excuse)
+        {
+            say!("No points count while the student is excused. To end that, run `swarmlab mark undo {excuse}`.");
+        }
     }
 
     let (written, _) = marker.write_reports(false)?;

@@ -124,7 +124,7 @@ fn the_books_solutions_are_public_and_its_values_are_no_hints() {
     account.cwd = account.home.join("hw/handout/hw");
     account.expect("learn --plain", 0, &["Why pause?", "Write your answer in the block"]);
     let printed = account.expect("check", 1, &["not yet"]);
-    assert!(!printed.contains("wanted") && !printed.contains("web:1.0"), "{printed}");
+    assert!(["pause", "web:1.0", "rollback", "hint"].iter().all(|word| !printed.contains(word)), "{printed}");
     account.expect("stop --discard", 0, &[]);
 }
 

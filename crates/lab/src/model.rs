@@ -292,6 +292,14 @@ impl Check {
         self.expect.as_ref().is_some_and(|predicate| predicate.is_discreet)
     }
 
+    /// Returns the same check as a riddle, and without its author's advice, so that a failure says only what is wrong.
+    #[must_use]
+    pub fn without_help(mut self) -> Self {
+        self.riddle = true;
+        self.expect.iter_mut().for_each(|predicate| predicate.feedback.advice.clear());
+        self
+    }
+
     /// Returns whether the check asks for tasks that keep running, which a task doesn't until it has outlasted one that exited.
     pub fn reads_task_history(&self) -> bool {
         self.expects("keeps_running")

@@ -102,8 +102,8 @@ impl Assignment {
     ) -> Vec<Weighed> {
         let listed = self.listed_weights(plan, visible.len(), hidden.len());
         // Without hints, the values that a check wants would be the best hint of all.
-        let is_riddle = self.handed_out && !self.hints;
-        let visible = visible.iter().map(|check| Check { riddle: check.riddle || is_riddle, ..check.clone() });
+        let has_help = self.hints || !self.handed_out;
+        let visible = visible.iter().map(|check| if has_help { check.clone() } else { check.clone().without_help() });
         let visible = visible.map(|check| Weighed { check, weight: 1, hidden: false });
         let hidden = hidden.into_iter().map(|check| Weighed { check, weight: 1, hidden: true });
         let mut checks: Vec<Weighed> = visible.chain(hidden).collect();

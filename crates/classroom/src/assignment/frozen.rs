@@ -217,7 +217,7 @@ impl Assignment {
     }
 
     /// Returns whether the sheets of `edition` are for these tasks, or for ones that they replaced.
-    pub(super) fn knows_edition(&self, edition: &str) -> bool {
+    pub(crate) fn knows_edition(&self, edition: &str) -> bool {
         self.is_called(edition) || self.earlier_editions.contains_key(edition)
     }
 

@@ -98,7 +98,8 @@ impl Evidence {
         }
 
         let replaces = self.decisions_on(log, &subject).iter().map(|decision| decision.id.clone()).collect();
-        let basis = if let Subject::Total(student) = &subject { self.basis(log, student) } else { Default::default() };
+        let (basis, sum) =
+            if let Subject::Total(student) = &subject { self.basis(log, student) } else { Default::default() };
         Decision {
             id: String::new(),
             signature,
@@ -112,6 +113,7 @@ impl Evidence {
             scope: Some(Scope::Student),
             level: None,
             basis,
+            sum,
         }
     }
 

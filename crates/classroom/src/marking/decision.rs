@@ -108,6 +108,9 @@ pub struct Decision {
     /// For a total, the points that people had given the answers, by exercise.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) basis: BTreeMap<String, Points>,
+    /// For a total, what the answers added up to, after any late penalty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) sum: Option<Points>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

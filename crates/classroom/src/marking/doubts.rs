@@ -16,7 +16,7 @@ pub(crate) fn about_answer(student: &str, exercise: &str, title: &str, topic: To
     let why = &concern.matter.why;
     let question = match topic {
         Topic::NotReplayed => return concern,
-        Topic::Written => format!("the written answers of {STUDENTS} have no points yet"),
+        Topic::Written => format!("the written answers of {STUDENTS} still need a mark"),
         _ => format!("the points of {STUDENTS} for `{exercise}` aren't certain: {why}"),
     };
 

@@ -51,6 +51,7 @@ impl Evidence {
         concerns.retain(|concern| !is_settled(&concern.matter.subject));
         marking.concerns.append(&mut concerns);
         self.defer_strangers(&mut marking.concerns);
+        marking.concerns.extend(self.about_later_editions(log, &is_settled));
 
         results.messages.clone_from(&self.messages);
         results.matches.clone_from(&self.matches);
@@ -93,6 +94,25 @@ impl Evidence {
             concerns.push(Concern::new(Subject::Setting(id.to_owned()), Topic::Settings, &why).asking(why));
         }
         concerns
+    }
+
+    /// Withholds all grades if another tutor has published an edition that this folder lacks. An upload would undo their correction.
+    fn about_later_editions(&self, log: &Log, is_settled: super::IsSettled<'_>) -> Vec<Concern> {
+        let editions = log.publications().iter().filter_map(|publication| publication.edition.as_ref());
+        let is_unknown =
+            |name: &&String| !self.assignment.knows_edition(name) && !is_settled(&Subject::Setting((*name).clone()));
+        let Some(edition) = editions.rev().find(is_unknown).filter(|_| !self.is_trial()) else { return Vec::new() };
+
+        let why = format!(
+            "the gradebook has grades from edition `{edition}`, which this folder lacks. Get its frozen.json and assignment.toml, or \
+             run `swarmlab mark accept {edition}:settings` if that edition was given up"
+        );
+        let withhold = |student: &crate::Student| Concern {
+            urgency: Urgency::Later,
+            ..Concern::doubt(&student.id, Topic::Edition, "").withholding(true)
+        };
+        let concern = Concern::new(Subject::Setting(edition.clone()), Topic::Settings, &why).asking(why);
+        self.roster.students.iter().map(withhold).chain([concern]).collect()
     }
 
     fn is_trial(&self) -> bool {

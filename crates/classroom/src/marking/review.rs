@@ -70,13 +70,16 @@ impl Evidence {
         let student = &grade.student.id;
         let mut review = self.review_answers(log, grade, attempt);
         let total = match self.outcome(log, grade, &Subject::Total(student.clone())) {
-            Outcome::Decided(all)
-                if all[0].ruling.points().is_some() && all.iter().all(|one| one.basis != review.basis) =>
-            {
-                Outcome::Open(
-                    Topic::Changed,
-                    format!("{} in total, without knowing the points that the answers have now", all[0]),
-                )
+            Outcome::Decided(all) if all[0].ruling.points().is_some() => {
+                let sum = self.sum(grade, &review);
+                let knows = |one: &&Decision| {
+                    one.basis == review.basis && one.sum.zip(sum).is_none_or(|(then, now)| then == now)
+                };
+                let why = format!(
+                    "{} in total, but the answers' marks or the late penalty have changed. Give the total again, or accept their sum",
+                    all[0]
+                );
+                if all.iter().any(knows) { Outcome::Decided(all) } else { Outcome::Open(Topic::Changed, why) }
             }
             outcome => outcome,
         };
@@ -99,15 +102,21 @@ impl Evidence {
         review
     }
 
-    /// Returns the points that people have given a student's answers.
-    pub(super) fn basis(&self, log: &Log, student: &str) -> BTreeMap<String, Points> {
-        match self.choose(log, student) {
-            Some(attempt) => self.review_answers(log, &attempt.grade, None).basis,
-            None => {
-                let student = crate::Student::unknown(student);
-                self.review_answers(log, &self.assignment.missing(&self.edition, &student), None).basis
-            }
-        }
+    /// Returns what a total replaces: the points that people have given a student's answers, and the sum of all.
+    pub(super) fn basis(&self, log: &Log, student: &str) -> (BTreeMap<String, Points>, Option<Points>) {
+        let missing = self.assignment.missing(&self.edition, &crate::Student::unknown(student));
+        let attempt = self.choose(log, student);
+        let grade = attempt.map_or(&missing, |attempt| &attempt.grade);
+
+        let review = self.review_answers(log, grade, None);
+        let sum = attempt.and_then(|_| self.sum(grade, &review));
+        (review.basis, sum)
+    }
+
+    fn sum(&self, grade: &Grade, review: &Review) -> Option<Points> {
+        let mut mark = Mark::new(grade.clone());
+        mark.award(&self.assignment, review.awards.clone());
+        mark.grade.points
     }
 
     fn review_answers(&self, log: &Log, grade: &Grade, attempt: Option<&Attempt>) -> Review {

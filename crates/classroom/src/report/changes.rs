@@ -78,7 +78,9 @@ fn changed_exercises(old: &Grade, new: &Grade) -> Vec<String> {
 }
 
 fn cause(old: &ExerciseGrade, new: &ExerciseGrade) -> &'static str {
-    if old.trouble.is_some() || new.trouble.is_some() {
+    if [old, new].iter().any(|one| one.trouble.as_deref() == Some(crate::grade::NOT_RUN)) {
+        " (one of the runs didn't replay it)"
+    } else if old.trouble.is_some() || new.trouble.is_some() {
         " (a technical problem in one of the runs)"
     } else if old.most != new.most {
         " (its maximum changed)"

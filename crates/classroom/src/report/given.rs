@@ -78,6 +78,9 @@ pub struct Publication {
     pub author: String,
     /// Its name, such as `moodle.csv`.
     pub file: String,
+    /// The edition that its grades come from, if the assignment is frozen.
+    #[serde(default)]
+    pub edition: Option<String>,
     pub(super) students: BTreeMap<String, Given>,
 }
 

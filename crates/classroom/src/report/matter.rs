@@ -134,7 +134,7 @@ pub(crate) enum Urgency {
     Decision,
     /// There is nothing to decide.
     Warning,
-    /// It comes up once the work has its student.
+    /// It waits for another matter.
     Later,
 }
 

@@ -87,7 +87,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Returns the record of the file, unless the earlier ones say it all.
-    pub fn publication(&self, author: &str, now: Timestamp) -> Option<Publication> {
+    pub fn publication(&self, author: &str, edition: Option<&str>, now: Timestamp) -> Option<Publication> {
         let is_new = |id: &str, line: &Line| match self.earlier.get(id).and_then(|all| all.last()) {
             Some((last, is_pending)) => {
                 **last != line.written || !(*is_pending || cells(last).all(|cell| cell == exported(line)))
@@ -102,6 +102,7 @@ impl<'a> Comparison<'a> {
             time: format!("{now:.6}"),
             author,
             file: self.file.name.into(),
+            edition: edition.map(str::to_owned),
             students,
         })
     }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use classroom::assignment::FROZEN;
 use classroom::course::{Label, System};
 use classroom::grade::Grade;
 use classroom::marking::Log;
@@ -146,6 +147,7 @@ fn write_uploads(
 
     // The roster may be an earlier export of the same system.
     let newest: BTreeMap<_, _> = class.gradebooks.iter().map(|(book, links)| (book.system(), (book, links))).collect();
+    let edition = class.folder.join(FROZEN).exists().then_some(class.assignment.edition.as_str());
     let mut decisions = Decisions::default();
     decisions.overwrite = publisher.overwrite;
     let mut warnings = Vec::new();
@@ -157,7 +159,7 @@ fn write_uploads(
                 let comparison = Comparison::new(&file, book, publisher.log.publications());
                 let differences = comparison.differences(results, class.roster.students.len());
                 warnings.extend(published::warnings(&differences));
-                written.publications.extend(comparison.publication(publisher.author, jiff::Timestamp::now()));
+                written.publications.extend(comparison.publication(publisher.author, edition, jiff::Timestamp::now()));
                 let made = book.made.map(|time| time.to_string());
                 written.published.push(Published { export: book.file.clone(), made, file: file.name, differences });
 

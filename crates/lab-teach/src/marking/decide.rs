@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use classroom::Points;
-use classroom::course::read_time;
+use classroom::course::{Match, read_time};
 use classroom::grade::Grade;
 use classroom::marking::{Decision, Ruling, Signature};
 use classroom::report::{Matter, Subject, Topic};
@@ -97,6 +97,13 @@ impl Marker {
     }
 
     fn no_student(&self, name: &str) -> CliError {
+        if let Match::Ambiguous(all) = self.class.directory.find(name) {
+            let ids = Vec::from_iter(all.iter().map(|at| self.class.roster.students[*at].id.as_str())).join(", ");
+            return CliError::usage(format!(
+                "several students are called `{}`; name one of {ids}",
+                name.escape_debug()
+            ));
+        }
         let known: Vec<&str> = self.class.roster.students.iter().map(|student| student.id.as_str()).collect();
         CliError::usage(format!("no student `{}`{}", name.escape_debug(), roster_suggestion(name, &known)))
     }
@@ -113,6 +120,14 @@ impl Marker {
         let evidence = self.evidence();
         let index = evidence.graded(grade).or_else(|| evidence.submissions_of(&grade.student.id).last().copied())?;
         Some(&evidence.arrivals.get(evidence.intake.origins[index].file)?.id)
+    }
+
+    /// Returns the id of a decision that excuses a student.
+    pub fn excuse_of(&self, student: &str) -> Option<&str> {
+        let log = &self.book.log;
+        let excuse =
+            log.all().find(|one| matches!(&one.subject, Subject::Excuse(id) if id == student) && log.is_live(one));
+        excuse.map(|decision| decision.id.as_str())
     }
 
     pub(super) fn matter(&self, subject: &Subject) -> Option<&Matter> {
@@ -211,14 +226,8 @@ impl Marker {
             Action::Date(text) => {
                 let expected = || CliError::usage(format!("`{text}` is no time; write it as `2026-10-05 21:59`"));
                 let time = read_time(text, self.class.assignment.due.as_ref()).ok_or_else(expected)?;
-                let of_student = |error| {
-                    self.of_student(name)
-                        .ok()
-                        .and_then(|(_, grade)| self.graded_file(grade))
-                        .map(str::to_owned)
-                        .ok_or(error)
-                };
-                Ok((Subject::Time(file().or_else(of_student)?), Ruling::Date(time.to_string())))
+                let id = file().or_else(|error| self.file_to_date(name)?.ok_or(error))?;
+                Ok((Subject::Time(id), Ruling::Date(time.to_string())))
             }
             Action::Excuse => Ok((Subject::Excuse(self.of_student(name)?.1.student.id.clone()), Ruling::Excuse)),
             Action::Accept => {
@@ -242,6 +251,17 @@ impl Marker {
                 Ok((subject, Ruling::Points(points)))
             }
         }
+    }
+
+    /// Returns the graded file of a matter, or a student's only one.
+    fn file_to_date(&self, name: &str) -> Result<Option<String>, CliError> {
+        let Ok((subject, grade)) = self.of_student(name) else { return Ok(None) };
+        if matches!(subject, Subject::Total(_)) && self.evidence().submissions_of(&grade.student.id).len() > 1 {
+            return Err(CliError::usage(format!(
+                "{name} has several files; name one, as `swarmlab mark show {name}` lists them"
+            )));
+        }
+        Ok(self.graded_file(grade).map(str::to_owned))
     }
 
     fn of_student(&self, name: &str) -> Result<(Subject, &Grade), CliError> {

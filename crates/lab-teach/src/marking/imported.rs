@@ -36,8 +36,8 @@ impl Import {
         let book = read(&RosterFormat::default())
             .or_else(|_| read(&RosterFormat::by_first_column()))
             .map_err(CliError::other)?;
-        if !book.notes.is_empty() {
-            return Err(CliError::diagnostics(&book.notes));
+        if let Some(note) = book.notes.first() {
+            return Err(wrong(format!("line {}: {}; correct that row", note.line, note.found)));
         }
         let at = self.position(&book).ok_or_else(|| {
             wrong(format!(

@@ -88,10 +88,7 @@ fn a_total_buries_neither_an_unmarked_answer_nor_a_later_mark() {
     assert_eq!(course.totals(), "open open open 0 0");
 
     let answer = course.decide("cam/why", give("4"));
-    assert_eq!(
-        item(&course, "cam").why.unwrap(),
-        "teacher gave 2 in total, without knowing the points that the answers have now"
-    );
+    assert!(item(&course, "cam").why.unwrap().starts_with("teacher gave 2 in total, but the answers' marks"));
     course.decide("cam", give("4.5"));
     assert_eq!(course.totals(), "open open 4.5 0 0");
 
@@ -183,4 +180,29 @@ fn a_doubtful_time_can_be_set_by_the_students_name() {
     assert!(item(&course, "ann:status").needs_date);
     course.decide("ann:status", Action::Date("2020-12-21 10:00".into()));
     assert_eq!(course.totals(), "0.9 0 0 0 0");
+}
+
+#[test]
+fn a_total_does_not_cancel_a_later_extension() {
+    let course = Course::with_late_rule();
+    course.configure(QUESTION);
+    course.write("submitted.csv", "ann,2026-12-22 10:00\n");
+    course.hand_in("in/ann.md", written("ann", "Drained."));
+    course.decide("ann/why", give("4"));
+    course.decide("ann", give("4.5"));
+    assert_eq!(course.totals(), "4.5 0 0 0 0");
+
+    course.configure(&format!("{QUESTION}[extensions]\nann = 2026-12-24\n"));
+    assert_eq!(course.topics(), [Topic::Changed]);
+    course.decide("ann", Action::Accept);
+    assert_eq!(course.totals(), "5 0 0 0 0");
+}
+
+#[test]
+fn a_students_name_dates_nothing_if_they_have_several_files() {
+    let course = Course::new();
+    course.write("in/ann.md", sheet("ann", "third"));
+    course.hand_in("in/ann-2.md", sheet("ann", "right"));
+    let refused = course.marker("teacher").decide(&["ann".into()], &Action::Date("2026-12-21 10:00".into()), "");
+    assert!(refused.unwrap_err().to_string().contains("several files"));
 }

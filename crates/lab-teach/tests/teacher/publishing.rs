@@ -5,6 +5,8 @@ use std::time::SystemTime;
 
 use classroom::csv;
 use classroom::report::published::{Difference, Remedy};
+use lab_teach::assignment::write_handouts;
+use lab_teach::freeze::{Adopt, Revision};
 use lab_teach::marking::Action;
 
 use crate::course::{Course, STUDENTS, content, give, sheet};
@@ -197,4 +199,27 @@ fn another_assignments_worksheet_gets_a_warning_and_is_easily_replaced() {
 
     publish(&course, Some(&(right, saved)));
     assert!(course.read("grades/moodle.csv").contains("Participant 10"));
+}
+
+#[test]
+fn a_tutor_without_the_corrected_edition_uploads_nothing() {
+    let hand_out = |course: &Course| {
+        let revision = Revision::prepare(&course.path(""), &content(), Adopt::Edits).unwrap();
+        write_handouts(&revision.class, None, &course.path("handout")).unwrap();
+    };
+    let [course, other] = [(); 2].map(|()| with_addresses());
+    [&course, &other].into_iter().for_each(hand_out);
+    course.hand_in("in/ann.md", sheet("ann", "third"));
+    course.edit("exercises/own/lab.toml", "First.", "Anything.");
+    hand_out(&course);
+    publish(&course, Some(&System::new(false).export()));
+
+    other.pull(&course);
+    publish(&other, None);
+    assert!(
+        other.marker("tutor").queue()[0].why.contains("frozen.json")
+            && !other.read("grades/canvas.csv").contains("ann")
+    );
+    other.write("frozen.json", course.read("frozen.json"));
+    assert_eq!(other.totals(), "1 0 0 0 0");
 }

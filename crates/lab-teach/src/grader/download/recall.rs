@@ -222,7 +222,12 @@ impl Work {
         let (owner, date) =
             match (log.ruling_on(copies().map(Subject::File)), log.ruling_on(copies().map(Subject::Time))) {
                 (Ok(owner), Ok(date)) => (owner, date),
-                (Err(decisions), _) | (_, Err(decisions)) => return Some(conflict(pending, &decisions, class)),
+                (Err(decisions), _) => return Some(conflict(pending, &decisions, class)),
+                (_, Err(decisions)) => {
+                    let mut record = conflict(pending, &decisions, class);
+                    record.reason += &format!(". Settle that with `swarmlab mark date {} TIME`", self.arrival.id);
+                    return Some(record);
+                }
             };
 
         if let Some(Decision { ruling: Ruling::Assign(students), .. }) = owner {
