@@ -390,7 +390,7 @@ fn report(
         (Format::Pretty, None) => summary::class(&results, &written, out.path()),
         (Format::Json, _) => say!("{}", results.json().trim_end()),
         (Format::Csv, _) => say!("{}", table::csv_with(grades, &results.remarks).trim_end()),
-        (Format::Nbgrader, _) => say!("{}", table::nbgrader(&class.assignment, grades).trim_end()),
+        (Format::Nbgrader, _) => say!("{}", reports::nbgrader(class, &results).trim_end()),
         (Format::Junit, _) => say!("{}", systems::junit(grades).trim_end()),
         (format, Some(grade)) => say!("{}", for_autograder(format, &results, grade)?.trim_end()),
         (_, None) => {}

@@ -20,7 +20,13 @@ impl Gradebook {
         let by_deadlines =
             changed.iter().map(|(own, theirs)| self.state(own, due).due.cmp(&other.state(theirs, due).due));
         let by_names = time_in(&self.file).zip(time_in(&other.file)).map(|(own, theirs)| own.cmp(&theirs));
-        unanimous(by_changes).then_with(|| unanimous(by_deadlines)).then(by_names.unwrap_or(Ordering::Equal))
+        // Without dates, what shows the order is that grades are seldom removed.
+        let filled =
+            |row: &Enrolled| row.cells.iter().filter(|cell| !cell.is_empty() && self.moodle().is_none()).count();
+        let by_grades = changed.iter().map(|(own, theirs)| filled(own).cmp(&filled(theirs)));
+
+        let by_dates = unanimous(by_changes).then_with(|| unanimous(by_deadlines));
+        by_dates.then(by_names.unwrap_or(Ordering::Equal)).then_with(|| unanimous(by_grades))
     }
 
     /// Returns when a student's submission or grade in Moodle was last modified.

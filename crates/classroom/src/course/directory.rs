@@ -158,12 +158,16 @@ impl Directory {
             let is_newcomer = |at: &usize| {
                 !others().flat_map(|one| [&one.id, &one.email]).any(|key| key.eq_ignore_ascii_case(&students[*at].id))
             };
-            let was_unique = || others().all(|other| other.name != former.name);
-            let same_address = lookup(&self.keys, &former.email).one().filter(has_address);
+            let same_address = lookup(&self.keys, &former.email).one().filter(has_address).filter(is_newcomer);
+            // Of those with that name, exactly one must have gone, and exactly one have come.
             let same_name = || {
-                lookup(&self.names, &former.name).one().filter(|at| students[*at].name == former.name && was_unique())
+                let is_gone =
+                    |other: &Student| other.name == former.name && !self.ids.contains_key(&other.id.to_lowercase());
+                let namesakes =
+                    (0..students.len()).filter(|at| !former.name.is_empty() && students[*at].name == former.name);
+                Match::of(&namesakes.filter(is_newcomer).collect()).one().filter(|_| !others().any(is_gone))
             };
-            let Some(at) = same_address.or_else(same_name).filter(is_newcomer) else { continue };
+            let Some(at) = same_address.or_else(same_name) else { continue };
 
             let student = &mut self.roster.students[at];
             if [&student.email, &student.name].contains(&&student.id) {
@@ -177,8 +181,10 @@ impl Directory {
         for former in earlier {
             let Some(&at) = self.ids.get(&former.id.to_lowercase()) else { continue };
             // Somebody else may have that name or address by now.
-            let is_free =
-                |text: &String| self.find(text).one().map_or(self.find(text) == Match::Nobody, |other| other == at);
+            let is_free = |text: &String| match self.find(text) {
+                Match::Nobody => true,
+                Match::Found(all) | Match::Ambiguous(all) => all.contains(&at),
+            };
             if self.roster.students[at] != *former && is_free(&former.name) && is_free(&former.email) {
                 self.index(at, former, &[]);
             }

@@ -89,8 +89,10 @@ impl Evidence {
         let marks =
             log.all().filter(|one| matches!(one.ruling, Ruling::Points(_) | Ruling::Excuse) && log.is_live(one));
         for id in self.strangers(marks.filter_map(|one| one.subject.student())) {
-            let why =
-                format!("the roster no longer has the id `{id}`, so the decisions about that student have no effect");
+            let why = format!(
+                "the roster no longer has the id `{id}`, so the decisions about that student have no effect. Accept that if they have \
+                 left; otherwise, give the roster an `id` column with the old ids"
+            );
             concerns.push(Concern::new(Subject::Setting(id.to_owned()), Topic::Settings, &why).asking(why));
         }
         concerns

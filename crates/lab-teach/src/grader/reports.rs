@@ -1,6 +1,7 @@
 //! Writes the grading reports for the teacher, the students and other systems. The `classroom` crate generates their
 //! content.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -122,7 +123,7 @@ pub fn all(
         (ACCOUNT, results.account()),
         (TABLE, table::csv_with(&results.class, &results.remarks)),
         (RESULTS, results.json()),
-        (NBGRADER, table::nbgrader(&class.assignment, &results.class)),
+        (NBGRADER, nbgrader(class, results)),
         (JUNIT, systems::junit(&results.class)),
     ] {
         batch.add(name, text.as_bytes())?;
@@ -132,6 +133,15 @@ pub fn all(
     written.publications.iter().try_for_each(|publication| publisher.store.add_publication(publication))?;
     batch.commit()?;
     Ok(written)
+}
+
+/// Renders nbgrader's format, which can't say that a student is excused, and so leaves them out.
+pub fn nbgrader(class: &Class, results: &Results) -> String {
+    let mut grades = Cow::Borrowed(&results.class);
+    if !results.excused.is_empty() {
+        grades.to_mut().grades.retain(|grade| !results.excused.contains(&grade.student.id));
+    }
+    table::nbgrader(&class.assignment, &grades)
 }
 
 /// Writes the file of grades for each course system, and returns a warning for each that isn't possible.

@@ -161,7 +161,7 @@ fn a_student_stays_the_same_when_their_address_or_name_changes() {
 }
 
 #[test]
-fn a_namesake_inherits_nothing_and_is_told_apart() {
+fn namesakes_are_told_apart_and_never_guessed() {
     let course = Course::new();
     course.configure(QUESTION);
     course.write("roster.csv", "name,email\nKim,one@example.org\nKim,two@example.org\n");
@@ -169,6 +169,8 @@ fn a_namesake_inherits_nothing_and_is_told_apart() {
     assert_eq!(course.marker("teacher").queue()[0].who, "Kim (one@example.org)");
 
     course.edit("roster.csv", "one@", "three@");
+    assert_eq!(course.topics(), [Topic::Written]);
+    course.edit("roster.csv", "two@", "four@");
     assert_eq!(course.topics(), [Topic::File]);
 }
 

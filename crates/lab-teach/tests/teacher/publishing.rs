@@ -127,6 +127,7 @@ fn the_teacher_is_told_what_moodle_does_not_import() {
     course.decide("ann", Action::Excuse);
     course.decide("ben", give("0"));
     let (_, warnings) = publish(&course, None);
+    assert!(!course.read("grades/nbgrader.csv").contains("ann"));
     assert!(
         warnings.contains("a grade for ann, whom you have excused") && warnings.contains("check that of ben"),
         "{warnings}"
@@ -188,6 +189,9 @@ fn an_older_export_of_canvas_does_not_hide_a_persons_grade() {
     remedies(&course, &system);
     assert_eq!(publish(&course, Some(&old)).0[0].exported, "40");
     assert!(!course.read("grades/canvas.csv").contains("ben"));
+
+    let (blank, saved_again) = System::new(false).export();
+    assert_eq!(publish(&course, Some(&(blank, saved_again))).0[0].exported, "40");
 }
 
 #[test]
@@ -222,4 +226,16 @@ fn a_tutor_without_the_corrected_edition_uploads_nothing() {
     );
     other.write("frozen.json", course.read("frozen.json"));
     assert_eq!(other.totals(), "1 0 0 0 0");
+}
+
+#[test]
+fn a_groups_worksheet_gets_the_others_newest_rows_after_an_old_one_was_passed() {
+    let (course, mut system) = published(true);
+    publish(&course, Some(&System::new(true).export()));
+
+    system.set(0, "40");
+    let (whole, saved) = system.export();
+    let (differences, warnings) =
+        publish(&course, Some(&(String::from_iter(whole.split_inclusive('\n').take(2)), saved)));
+    assert_eq!(Vec::from_iter(differences.iter().map(|one| &*one.exported)), ["40"], "{warnings}");
 }

@@ -85,15 +85,13 @@ impl<'s> History<'s> {
         }
 
         let newest = self.newest(book.clone(), class)?;
-        let is_unchanged = |(own, new): (&Enrolled, &Enrolled)| own.cells == new.cells;
-        if book.students.iter().zip(&newest.students).all(is_unchanged) {
+        let rows: BTreeMap<_, _> = newest.students.iter().map(|row| (&row.student.id, &row.cells)).collect();
+        if book.students.iter().all(|row| rows.get(&row.student.id) == Some(&&row.cells)) {
             return class.add_gradebook(newest);
         }
 
-        self.warnings.push(format!(
-            "{} is older than {} in the gradebook, so its statuses and grades aren't used",
-            book.file, newest.file
-        ));
+        self.warnings
+            .push(format!("{} is older than {} in the gradebook, which takes precedence", book.file, newest.file));
         class.add_gradebook(book)?;
         class.gradebooks.pop();
         let times = class.times.clone();
@@ -102,35 +100,24 @@ impl<'s> History<'s> {
         Ok(())
     }
 
-    /// Returns the newest export that has any of `book`'s rows. Moodle's worksheet may list only one tutor's group, so it gets
-    /// the other students' latest rows.
-    fn newest(&self, mut book: Gradebook, class: &Class) -> Result<Gradebook, CliError> {
+    /// Returns the newest of `passed` and the recorded exports of the same kind. Moodle's worksheet may list only one tutor's group,
+    /// so it gets the other students' latest rows. The result counts as made when its oldest row was.
+    fn newest(&self, passed: Gradebook, class: &Class) -> Result<Gradebook, CliError> {
         let mut seen = BTreeSet::new();
-        let mut oldest_row = book.made;
+        let mut recorded = Vec::new();
         for export in self.records.iter().flat_map(|record| &record.exports).rev().filter(|export| seen.insert(*export))
         {
-            let Some(store) = self.store else { break };
-            let Ok(mut other) = class.parse_roster(export.0.as_ref(), &store.file(&export.1)?.1) else { continue };
-            if book.system().is_none() || (other.system(), other.is_anonymous()) != (book.system(), book.is_anonymous())
-            {
-                continue;
-            }
-
-            other.made = self.made(export);
-            let order = other.cmp_by_content(&book, class.assignment.due.as_ref()).then(other.made.cmp(&book.made));
-            if order.is_gt() && have_common_rows(&book, &other) {
-                std::mem::swap(&mut book, &mut other);
-                other.made = std::mem::replace(&mut oldest_row, book.made);
-            }
-
-            let rows = book.students.len();
-            let made = other.made;
-            fill_in(&mut book, other, class);
-            if book.students.len() > rows {
-                oldest_row = oldest_row.min(made);
-            }
+            // One that was the roster may have needed other settings.
+            self.store.map(|store| store.file(&export.1)).transpose()?;
+            recorded.extend(self.read(export, class).ok().filter(|other| belong_together(&passed, other)));
         }
-        book.made = oldest_row;
+
+        let mut left = [vec![passed], recorded].concat();
+        let mut book = take_newest(&mut left, class);
+        let enrolled = class.roster.students.len();
+        while !left.is_empty() && book.moodle().is_some() && (enrolled == 0 || book.students.len() < enrolled) {
+            fill_in(&mut book, take_newest(&mut left, class), class);
+        }
         Ok(book)
     }
 
@@ -151,6 +138,29 @@ impl<'s> History<'s> {
     }
 }
 
+/// Removes the first export that no other supersedes. Those without a common row say nothing about each other.
+fn take_newest(exports: &mut Vec<Gradebook>, class: &Class) -> Gradebook {
+    let supersedes = |one: &Gradebook, other: &Gradebook| {
+        have_common_rows(one, other)
+            && one.cmp_by_content(other, class.assignment.due.as_ref()).then(one.made.cmp(&other.made)).is_gt()
+    };
+    let at = exports.iter().position(|book| !exports.iter().any(|other| supersedes(other, book)));
+    exports.remove(at.unwrap_or(0))
+}
+
+fn belong_together(passed: &Gradebook, other: &Gradebook) -> bool {
+    let is_same_kind =
+        passed.system().is_some() && (other.system(), other.is_anonymous()) == (passed.system(), passed.is_anonymous());
+    is_same_kind && (have_common_rows(passed, other) || (add_up(passed, other) && !is_renumbered(passed, other)))
+}
+
+/// Returns whether two worksheets' rows can be combined. Without names, it's unknown whose rows are missing.
+fn add_up(one: &Gradebook, other: &Gradebook) -> bool {
+    let has_names =
+        |book: &Gradebook| !book.is_anonymous() && book.students.iter().all(|row| !row.student.name.is_empty());
+    one.moodle().is_some() && one.header == other.header && has_names(one) && has_names(other)
+}
+
 /// Another assignment's worksheet, passed by mistake, has other participant numbers.
 fn have_common_rows(one: &Gradebook, other: &Gradebook) -> bool {
     let ids: BTreeMap<_, _> = one.students.iter().map(|row| (&row.student.id, &row.number)).collect();
@@ -166,10 +176,7 @@ fn is_renumbered(one: &Gradebook, other: &Gradebook) -> bool {
 
 /// Adds the rows of an `earlier` worksheet for the students whom `book` doesn't list.
 fn fill_in(book: &mut Gradebook, earlier: Gradebook, class: &Class) {
-    // Without names, it's unknown whose rows are missing.
-    let has_names =
-        |book: &Gradebook| !book.is_anonymous() && book.students.iter().all(|row| !row.student.name.is_empty());
-    if book.moodle().is_none() || earlier.header != book.header || !has_names(book) || !has_names(&earlier) {
+    if !add_up(book, &earlier) {
         return;
     }
 
@@ -183,7 +190,12 @@ fn fill_in(book: &mut Gradebook, earlier: Gradebook, class: &Class) {
         class.roster.students.is_empty()
             || class.directory.find_any(&[row.student.email.clone(), row.student.name.clone()]).is_some()
     };
+
+    let rows = book.students.len();
     book.students.extend(
         earlier.students.into_iter().filter(|row| keys(row).all(|key| !listed.contains(&key)) && is_enrolled(row)),
     );
+    if book.students.len() > rows {
+        book.made = book.made.min(earlier.made);
+    }
 }
