@@ -93,7 +93,7 @@ impl Evidence {
             matches: alike::matches(assignment, edition, &intake),
             best: BTreeMap::new(),
             messages: messages(assignment, edition, &intake),
-            answers: (0..intake.submissions.len()).map(|index| answer_digests(&intake, index)).collect(),
+            answers: (0..intake.submissions.len()).map(|index| answer_digests(assignment, &intake, index)).collect(),
             by_student,
             intake,
         }
@@ -217,11 +217,17 @@ impl Evidence {
 }
 
 /// Stored decisions contain these digests, so what goes into them must never change.
-fn answer_digests(intake: &Intake, index: usize) -> BTreeMap<String, String> {
+fn answer_digests(assignment: &Assignment, intake: &Intake, index: usize) -> BTreeMap<String, String> {
     let origin = &intake.origins[index];
     let written = origin.prose.answers.iter().filter(|(_, text)| !text.is_empty());
     let mut digests: BTreeMap<_, _> =
         written.map(|(id, text)| (id.clone(), digest_of(text.split_whitespace()))).collect();
+
+    // Any of these files may be the answer, or a part of it.
+    for (question, files) in assignment.questions.iter().zip(origin.unexplained.iter().cycle()) {
+        let digest = digests.entry(question.id.clone()).or_default();
+        *digest = digest_of([&**digest, &files.digest]);
+    }
 
     let answers = intake.submissions[index].sheet.iter().flat_map(|sheet| &sheet.answers);
     for (id, commands) in answers.filter(|(_, commands)| !commands.is_empty()) {

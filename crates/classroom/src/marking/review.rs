@@ -136,6 +136,7 @@ impl Evidence {
                         .basis
                         .extend(award.points.filter(|_| counts_for_total).map(|points| (exercise.id.clone(), points)));
                     review.concerns.extend(rubric_change(decisions[0], &subject, exercise, rubric));
+                    review.concerns.extend(self.split_group(log, decisions[0]));
                     review.awards.push(award);
                     if has_points {
                         continue;
@@ -163,12 +164,29 @@ impl Evidence {
         review
     }
 
+    /// Returns a warning if points from an earlier release leave out a partner.
+    fn split_group(&self, log: &Log, decision: &Decision) -> Option<Concern> {
+        let (Subject::Answer(student, id), None, Ruling::Points(_)) =
+            (&decision.subject, decision.scope, &decision.ruling)
+        else {
+            return None;
+        };
+        let is_left_out = |partner: &str| log.live(&Subject::Answer(partner.to_owned(), id.clone())).is_empty();
+        self.partners(student).into_iter().any(is_left_out).then(|| {
+            let warning = format!(
+                "the marks of {STUDENTS} for `{id}` are from an earlier release, and don't count for their partners"
+            );
+            Concern::warning(decision.subject.clone(), warning)
+        })
+    }
+
     fn why_unmarked(&self, grade: &Grade, question: &ExerciseGrade) -> Option<String> {
         if question.answered {
             return Some("this written answer has no points yet".into());
         }
 
-        let attached = self.graded(grade).and_then(|index| self.intake.origins[index].unexplained.as_deref());
+        let attached =
+            self.graded(grade).and_then(|index| Some(&*self.intake.origins[index].unexplained.as_ref()?.example));
         let elsewhere = attached.or(self.messages.contains_key(&grade.student.id).then_some("the message"))?;
         Some(format!("the block is empty, but {elsewhere} may be the answer"))
     }
@@ -204,13 +222,16 @@ impl Evidence {
         overtaken.map_or(Outcome::Decided(decisions), |why| Outcome::Open(Topic::Changed, why))
     }
 
-    /// Returns whether a decision of version 1 is about a written answer up to its first code block, where that release cut it off.
+    /// Returns whether a decision of version 1 is about a written answer as its release saw it: without attachments, and
+    /// up to its first code block.
     fn is_about_start(&self, decision: &Decision, index: Option<usize>) -> bool {
         let (Subject::Answer(_, id), None, Some(index)) = (&decision.subject, decision.scope, index) else {
             return false;
         };
-        let start = self.written(index, id).lines().take_while(|line| line.trim_end() != "```");
-        decision.about.contains(&digest_of(start.flat_map(str::split_whitespace)))
+        let written = self.written(index, id);
+        let start = written.lines().take_while(|line| line.trim_end() != "```");
+        let digest = if written.is_empty() { String::new() } else { digest_of(start.flat_map(str::split_whitespace)) };
+        self.assignment.question(id).is_some() && decision.about.contains(&digest)
     }
 
     /// Returns the live decisions about a subject, including those about other copies of a file, and about a partner's copy of an answer.
@@ -271,12 +292,12 @@ fn rubric_change(decision: &Decision, subject: &Subject, question: &ExerciseGrad
             level.comment
         )
     } else {
-        let is_quoted =
-            |words: &str| decision.scope.is_none() && !words.is_empty() && one_line(words) == decision.comment;
-        let (now, _) = rubric.iter().find(|(points, words)| *points != given && is_quoted(words))?;
+        let is_quoted = |words: &str| {
+            decision.scope.is_none() && !words.is_empty() && decision.comment.starts_with(&one_line(words))
+        };
+        let (now, words) = rubric.iter().find(|(points, words)| *points != given && is_quoted(words))?;
         format!(
-            "the rubric of `{id}` gives {now} for “{}”, but the marks of {STUDENTS} are from an earlier release, and keep {given}",
-            decision.comment
+            "the rubric of `{id}` gives {now} for “{words}”, but the marks of {STUDENTS} are from an earlier release, and keep {given}"
         )
     };
     Some(Concern::warning(subject.clone(), warning))

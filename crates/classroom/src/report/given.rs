@@ -53,6 +53,13 @@ impl Previous {
         answers.map(|answer| (&*answer.id, answer.commands.iter().map(|ran| &*ran.command).collect())).collect()
     }
 
+    /// Returns a record of the grades that only these results know of, so that other tutors learn of them.
+    pub fn publication(&self, known: &[Publication]) -> Option<Publication> {
+        let students = self.given.clone().filter(|given| known.is_empty() && !given.is_empty())?;
+        let time = format!("{:.6}", jiff::Timestamp::UNIX_EPOCH);
+        Some(Publication { time, author: String::new(), file: String::new(), edition: None, students })
+    }
+
     /// Returns all that was written for each student. Releases up to 0.4.0 recorded that only in their results.
     pub(crate) fn given(&self, publications: &[Publication]) -> BTreeMap<String, Given> {
         let points = self.grades.iter().map(|grade| (&grade.student, grade.points));

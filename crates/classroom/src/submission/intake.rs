@@ -8,7 +8,7 @@ use lab::Diagnostic;
 use serde::{Deserialize, Serialize};
 
 use super::owners::{Naming, Owners};
-use super::parse::{Parsed, RawSubmission, Submission, parse};
+use super::parse::{Parsed, RawSubmission, Submission, Unexplained, parse};
 use crate::assignment::sheet::Sheet;
 use crate::assignment::sheet::Slips;
 use crate::assignment::sheet::prose::Prose;
@@ -37,6 +37,8 @@ pub struct Upload {
     pub unknown: Vec<String>,
     /// When the course system received it. A time that the teacher lists takes precedence.
     pub received: Option<Timestamp>,
+    /// What the student typed into the course system's form.
+    pub comment: String,
 }
 
 impl Upload {
@@ -51,6 +53,7 @@ impl Upload {
             is_contested: false,
             unknown: Vec::new(),
             received: None,
+            comment: String::new(),
         }
     }
 }
@@ -162,7 +165,7 @@ pub struct Origin {
     pub(crate) slips: Slips,
     pub(crate) prose: Prose,
     pub(crate) attachments: String,
-    pub(crate) unexplained: Option<String>,
+    pub(crate) unexplained: Option<Unexplained>,
     pub(crate) digest: String,
     by_claim: bool,
     /// Whether a classmate could have put the author's name on it.
@@ -238,8 +241,10 @@ impl Intake {
         let mut files: Vec<FileRecord> = Vec::new();
         let mut attempts: Vec<(Submission, Origin)> = Vec::new();
         for upload in uploads {
-            let Upload { raw, path, named, is_assigned, is_doubtful, is_contested, unknown, received } = upload;
+            let Upload { raw, path, named, is_assigned, is_doubtful, is_contested, unknown, received, comment } =
+                upload;
             let mut parsed = parse(assignment, edition, raw);
+            parsed.prose.add_comment(&comment);
             on_parsed(&mut parsed.submission)?;
 
             let naming = Naming { named, is_assigned, is_doubtful, is_contested, unknown };

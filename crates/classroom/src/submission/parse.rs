@@ -88,13 +88,20 @@ pub(crate) struct Parsed {
     pub prose: Prose,
     /// A digest of the files beside the sheet.
     pub attachments: String,
-    /// Names what else it has that may be a written answer.
-    pub unexplained: Option<String>,
+    pub unexplained: Option<Unexplained>,
     /// Whether it contains someone's answers, or an archive that may.
     pub is_work: bool,
     /// The path and `Student` line of each further sheet inside it. These aren't graded.
     pub other_sheets: Vec<(String, Option<String>)>,
     /// A digest of its files.
+    pub digest: String,
+}
+
+/// The files of a submission that may hold a written answer.
+#[derive(Debug, Clone)]
+pub(crate) struct Unexplained {
+    /// Names the first.
+    pub example: String,
     pub digest: String,
 }
 
@@ -104,7 +111,8 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     let has_archive = has_archive(&name, &content);
     let (files, notes) = open(&name, content);
     let is_damaged = has_archive && !notes.is_empty();
-    let left_out = (!notes.is_empty()).then(|| "a file that couldn't be read".to_owned());
+    let left_out = (!notes.is_empty())
+        .then(|| Unexplained { example: "a file that couldn't be read".into(), digest: String::new() });
 
     let mut submission = Submission::new(name, submitted, notes);
     let mut stamp = Stamp::default();
@@ -146,12 +154,14 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     }
 }
 
-/// Names the first file that the student added, and that no command uses.
-fn unexplained(files: &Files, sheet: Option<&Sheet>) -> Option<String> {
+/// Finds the files that the student added, and that no command uses.
+fn unexplained(files: &Files, sheet: Option<&Sheet>) -> Option<Unexplained> {
     let commands = sheet?.written();
     let is_used = |path: &str| path.split('/').rev().take(2).any(|name| commands.contains(name));
-    let (path, _) = files.iter().find(|(path, content)| is_attachment(path, content) && !is_used(path))?;
-    Some(format!("`{}`", crate::files::shown(path)))
+    let found = Vec::from_iter(files.iter().filter(|(path, content)| is_attachment(path, content) && !is_used(path)));
+
+    let example = format!("`{}`", crate::files::shown(found.first()?.0));
+    Some(Unexplained { example, digest: digest::hex(&Vec::from_iter(found.iter().map(|(_, content)| *content))) })
 }
 
 fn is_attachment(path: &str, content: &[u8]) -> bool {

@@ -168,6 +168,7 @@ impl Marker {
     pub fn write_reports(&mut self, overwrite: bool) -> Result<(reports::Written, Results), CliError> {
         let out = OutputDir::open(&self.out, Kind::Grades, &self.class.inputs)?;
         let Book { store, log, author, .. } = &self.book;
+        self.evidence().previous.publication(log.publications()).map(|old| store.add_publication(&old)).transpose()?;
         let mut results = self.results.clone();
         let written = reports::all(&self.class, &mut results, &Publisher { store, log, author, overwrite }, &out)?;
 

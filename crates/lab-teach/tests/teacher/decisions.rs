@@ -208,3 +208,43 @@ fn a_students_name_dates_nothing_if_they_have_several_files() {
     let refused = course.marker("teacher").decide(&["ann".into()], &Action::Date("2026-12-21 10:00".into()), "");
     assert!(refused.unwrap_err().to_string().contains("several files"));
 }
+
+#[test]
+fn a_new_attachment_is_a_new_written_answer() {
+    let course = course();
+    let hand_in = |path: &str, text: &str| {
+        course.hand_in(path, zip(&[("sheet.md", written("dot", "See the file.")), ("why.txt", text.into())]))
+    };
+    course.edit("assignment.toml", "last", "best");
+    hand_in("in/dot.zip", "No idea.");
+    course.decide("dot/why", give("0"));
+
+    hand_in("mail/dot.zip", "It missed its heartbeats.");
+    let Item { why, handed_in, .. } = item(&course, "dot/why");
+    assert_eq!(
+        (why.unwrap().as_str(), handed_in[1].text.as_deref()),
+        ("the work has changed since teacher gave 0", Some("It missed its heartbeats."))
+    );
+}
+
+#[test]
+fn a_comment_in_blackboards_receipt_is_a_message() {
+    let course = course();
+    for (student, comment) in
+        [("dot", "It was drained."), ("eli", "There are no student comments for this assignment.")]
+    {
+        let name = format!("bb/Week_{student}_attempt_2026-12-19-10-00-00");
+        let fields =
+            "Submission Field:\r\nThere is no student submission text data for this assignment.\r\n\r\nComments:";
+        course.write(
+            &format!("{name}.txt"),
+            format!("Name: {student}\r\n\r\n{fields}\r\n{comment}\r\n\r\nFiles:\r\n\tFilename: a"),
+        );
+        course.write(&format!("{name}_sheet.md"), written(student, ""));
+    }
+    course.receive("bb");
+    assert_eq!(
+        (course.totals().as_str(), item(&course, "dot/why").message.as_str()),
+        ("open open open open 1", "It was drained.")
+    );
+}

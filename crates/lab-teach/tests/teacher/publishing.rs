@@ -195,14 +195,26 @@ fn an_older_export_of_canvas_does_not_hide_a_persons_grade() {
 }
 
 #[test]
-fn another_assignments_worksheet_gets_a_warning_and_is_easily_replaced() {
+fn another_assignments_export_is_refused() {
     let (course, system) = published(true);
-    let (right, saved) = system.export();
-    let (_, warnings) = publish(&course, Some(&(right.replace("Participant 1", "Participant 7"), SystemTime::now())));
-    assert!(warnings.contains("other participant numbers"), "{warnings}");
+    for other in [system.export().0.replace("Participant 1", "Participant 7"), System::new(false).export().0] {
+        course.write("other.csv", other);
+        let error = course.marker("teacher").add_export(&course.path("other.csv"), &content()).unwrap_err().to_string();
+        assert!(error.contains("isn't for the same assignment"), "{error}");
+        assert_eq!(publish(&course, None).0, []);
+    }
+}
 
-    publish(&course, Some(&(right, saved)));
-    assert!(course.read("grades/moodle.csv").contains("Participant 10"));
+#[test]
+fn what_an_earlier_release_uploaded_reaches_the_gradebook() {
+    let (course, system) = published(true);
+    std::fs::remove_dir_all(course.path("gradebook/uploads")).unwrap();
+    course.decide("ann", give("0.5"));
+    publish(&course, None);
+
+    let other = with_addresses();
+    other.pull(&course);
+    assert_eq!(remedies(&other, &system), [("ann".into(), Remedy::Upload)]);
 }
 
 #[test]

@@ -146,6 +146,11 @@ impl Prose {
         prose
     }
 
+    /// Adds text that came with the sheet to the message.
+    pub fn add_comment(&mut self, comment: &str) {
+        self.lines.extend(comment.lines().map(|line| (line.to_owned(), true)));
+    }
+
     /// Returns what the student wrote besides answers to `questions`. Without the `handout` that the sheet came from, only the text
     /// below an answer is known to be the student's.
     pub fn message(&self, questions: &[Question], handout: Option<&Wording<'_>>) -> String {

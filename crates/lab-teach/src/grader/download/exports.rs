@@ -35,6 +35,8 @@ pub(super) struct History<'s> {
     store: Option<&'s Store>,
     records: Vec<Record>,
     pub warnings: Vec<String>,
+    /// The name of the last recorded export, if the one that was added belongs to another assignment.
+    pub unlike: Option<String>,
 }
 
 impl<'s> History<'s> {
@@ -48,7 +50,7 @@ impl<'s> History<'s> {
             students = reports::previous(&class.folder.join(REPORTS)).students();
         }
         class.remember(&students)?;
-        Ok(Self { store: Some(store), records, warnings: Vec::new() })
+        Ok(Self { store: Some(store), records, ..Self::default() })
     }
 
     /// Gives `class` the exports that were passed last, unless a newer one has become the roster.
@@ -76,12 +78,17 @@ impl<'s> History<'s> {
         let known = self.made(&(export.name.clone(), lab_runner::digest::key(&[&export.bytes])));
         book.made = known.or(Some(export.made));
         let last = self.records.iter().flat_map(|record| record.exports.last()).next_back();
-        if let Some(last) = last.and_then(|last| self.read(last, class).ok()).filter(|last| is_renumbered(last, &book))
+        let is_other_system =
+            |last: &Gradebook| last.system().zip(book.system()).is_some_and(|(one, other)| one != other);
+        if let Some(last) = last
+            .and_then(|last| self.read(last, class).ok())
+            .filter(|last| is_other_system(last) || is_renumbered(last, &book))
         {
             self.warnings.push(format!(
-                "{} has other participant numbers than {}, so one of them is another assignment's",
+                "{} replaces {}, although they seem to be for different assignments",
                 book.file, last.file
             ));
+            self.unlike = Some(last.file);
         }
 
         let newest = self.newest(book.clone(), class)?;

@@ -80,6 +80,8 @@ pub struct Pending {
     submitted: Option<Timestamp>,
     /// The course system's time.
     received: Option<Timestamp>,
+    /// What the student typed into the course system's form.
+    comment: String,
 }
 
 impl Pending {
@@ -102,6 +104,7 @@ impl Pending {
         upload.is_contested = self.is_contested;
         upload.unknown = self.unknown;
         upload.received = self.received;
+        upload.comment = self.comment;
         upload
     }
 
@@ -244,6 +247,13 @@ impl Download {
         if class.gradebooks.last().is_none_or(|(book, _)| book.system().is_none()) {
             return Err(CliError::usage(format!(
                 "{} is no export of Moodle, Canvas or Blackboard; pass the file with its columns unchanged",
+                file.display()
+            )));
+        }
+        if let Some(other) = history.unlike {
+            return Err(CliError::usage(format!(
+                "{} isn't for the same assignment as {other} in the gradebook. If it's the right one, pass it to `swarmlab grade` \
+                 with --roster and the download",
                 file.display()
             )));
         }
@@ -393,12 +403,13 @@ fn time_in_worksheet(students: &Match, class: &Class) -> Option<Timestamp> {
 
 /// Finds an attempt's students and time. `titles` has the assignment's title according to each of Blackboard's file names.
 fn attribute(attempt: Attempt, at: &Location, titles: &BTreeSet<String>, index: &mut Index, class: &Class) -> Pending {
-    let Attempt { name, files } = attempt;
+    let Attempt { name, files, comment } = attempt;
     let top_entry = name.split('/').next().unwrap_or_default();
     let mut pending = Pending {
         path: format!("{}{name}", at.prefix),
         name: name.clone(),
         files,
+        comment,
         listed: index.students(&[&name, top_entry]),
         is_nested: at.is_doubtful,
         ..Pending::default()

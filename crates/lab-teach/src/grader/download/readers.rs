@@ -16,6 +16,8 @@ pub struct Attempt {
     pub name: String,
     /// Its files and folders, by their paths in the submission. A folder's path may be empty.
     pub files: Vec<(String, Node)>,
+    /// What the student typed into the course system's form, if only a receipt has that.
+    pub comment: String,
 }
 
 /// A file or folder of one upload.
@@ -61,17 +63,32 @@ fn read_labelled(prefix: &str, system: System, upload: &[Labelled<'_>], ignored:
     let main = parts.iter().find(|part| carries_answers(&part.name, &part.node)).or(parts.first());
     let (first_entry, ..) = upload[0];
     let name = main.and_then(|part| part.path.split('/').next()).unwrap_or(first_entry).to_owned();
-    let found = attempts(&name, parts.clone());
+    let mut found = attempts(&name, parts.clone());
 
+    let mut comment = String::new();
     let is_attempt = |entry: &String| found.iter().any(|attempt| attempt.name == *entry);
-    for (entry, ..) in upload.iter().filter(|(entry, _, node)| !node.is_folder() && !is_attempt(entry)) {
-        let reason = match parts.iter().any(|part| part.path == **entry) {
-            true => "it is no sheet, but the student's commands can use it",
-            false => "it is the course system's receipt",
-        };
+    for (entry, _, node) in upload.iter().filter(|(entry, _, node)| !node.is_folder() && !is_attempt(entry)) {
+        let mut reason = "it is no sheet, but the student's commands can use it";
+        if parts.iter().all(|part| part.path != **entry) {
+            reason = "it is the course system's receipt";
+            comment = typed_in(node);
+        }
         ignored.push(FileRecord::ignored(&format!("{prefix}{entry}"), reason));
     }
+    found.iter_mut().for_each(|attempt| attempt.comment.clone_from(&comment));
     found
+}
+
+/// Returns the text and the comment in a receipt from Blackboard, if that is in English.
+fn typed_in(receipt: &Node) -> String {
+    const NOT_TYPED: [&str; 3] = ["Comments:", "There is no student submission text", "There are no student comments"];
+    let Entry::File(bytes) = receipt.read(limits::TEXT_BYTES) else { return String::new() };
+    let text = classroom::decode("", &bytes).unwrap_or_default();
+
+    let fields =
+        text.lines().skip_while(|line| *line != "Submission Field:").skip(1).take_while(|line| *line != "Files:");
+    let typed = fields.filter(|line| !line.trim().is_empty() && !NOT_TYPED.iter().any(|start| line.starts_with(start)));
+    Vec::from_iter(typed).join("\n")
 }
 
 /// Reads a file or folder as Gradescope, Git or a teacher stored it.
@@ -127,6 +144,7 @@ fn attempts(name: &str, parts: Vec<Part>) -> Vec<Attempt> {
     let attempt = |name: &str, answers: &[Part]| Attempt {
         name: name.to_owned(),
         files: answers.iter().chain(&others).map(|part| (part.name.clone(), part.node.clone())).collect(),
+        comment: String::new(),
     };
 
     match answers.len() {

@@ -170,11 +170,11 @@ impl Work {
 
         let [content, unsigned] =
             [content, unsigned].map(|parts| key(&Vec::from_iter(parts.iter().map(String::as_bytes))));
-        let Receipt { name, path, listed, is_nested, submitted, received, .. } = receipt.clone();
+        let Receipt { name, path, listed, is_nested, submitted, received, comment, .. } = receipt.clone();
         let times = [submitted, received].map(|time| time.as_deref().and_then(moment));
         Ok(Self {
             arrival: arrival(record, &path, &content),
-            pending: Pending { name, path, files, listed, is_nested, is_recorded: true, ..Pending::default() },
+            pending: Pending { name, path, files, listed, is_nested, comment, is_recorded: true, ..Pending::default() },
             times: [(record.source.clone(), times)].into(),
             last_seen: number,
             content,

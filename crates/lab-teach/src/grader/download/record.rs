@@ -53,6 +53,8 @@ pub(super) struct Receipt {
     pub is_nested: bool,
     pub submitted: Option<String>,
     pub received: Option<String>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub comment: String,
 }
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -146,6 +148,7 @@ impl Download {
             files,
             listed: pending.listed.clone(),
             is_nested: pending.is_nested,
+            comment: pending.comment.clone(),
             submitted: submitted.map(|time| time.to_string()),
             received: pending.received.map(|time| time.to_string()),
         })
