@@ -8,7 +8,7 @@ use crate::assignment::{Assignment, Edition, Exercise};
 use crate::course::Gradebook;
 use crate::grade::{Grade, Standing};
 use crate::marking::mark::{Award, Mark};
-use crate::marking::{doubts, stamps, worksheet};
+use crate::marking::{doubts, evidence, stamps, worksheet};
 use crate::report::given::unrecorded;
 use crate::report::matter::Concern;
 use crate::report::{ClassGrades, Decisions, Results, Subject, Topic};
@@ -88,7 +88,7 @@ impl Results {
             let id = &grade.student.id;
             let own =
                 Vec::from_iter(intake.submissions.iter().zip(&intake.origins).filter(|(one, _)| one.student.id == *id));
-            let failures = doubts::doubtful_failures(edition, grade, &own).into_iter();
+            let failures = evidence::doubtful_failures(edition, grade, &own).into_iter();
             concerns
                 .extend(failures.map(|(one, why)| doubts::about_answer(id, &one.id, &one.title, Topic::Replay, why)));
         }

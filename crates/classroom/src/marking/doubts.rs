@@ -1,15 +1,12 @@
 //! The rules that leave a grade in doubt because of the answers, the files or their times.
 
-use lab::Status;
-
 use super::evidence::Evidence;
-use crate::assignment::{Assignment, Edition, Exercise, Keep};
+use crate::assignment::{Assignment, Keep};
 use crate::course::{Label, System};
 use crate::grade::{Grade, Standing};
 use crate::report::matter::{Concern, STUDENTS};
 use crate::report::results::list;
 use crate::report::{Subject, Topic};
-use crate::submission::{Origin, Submission};
 
 pub(crate) fn about_answer(student: &str, exercise: &str, title: &str, topic: Topic, why: &str) -> Concern {
     let concern = Concern::new(Subject::Answer(student.into(), exercise.into()), topic, why);
@@ -24,24 +21,6 @@ pub(crate) fn about_answer(student: &str, exercise: &str, title: &str, topic: To
     concern
         .asking(question)
         .provisional(format!("The points for “{title}” are provisional until the teacher has {until}."))
-}
-
-/// Returns the failed exercises of `grade` whose real answer may not have run, each with the reason. `attempts` are all
-/// the submissions of its student.
-pub(crate) fn doubtful_failures<'a>(
-    edition: &'a Edition,
-    grade: &Grade,
-    attempts: &[(&Submission, &'a Origin)],
-) -> Vec<(&'a Exercise, &'a str)> {
-    let Some(&(graded, origin)) = attempts.iter().find(|(submission, _)| submission.attempt == grade.attempt) else {
-        return Vec::new();
-    };
-    let has_later_unreadable =
-        attempts.iter().any(|(other, _)| other.sheet.is_none() && other.submitted > graded.submitted);
-    let why = |id| origin.slips.of(id).or(has_later_unreadable.then_some("a later submission can't be read"));
-
-    let failed = edition.exercises.iter().zip(&grade.exercises).filter(|(_, result)| result.status == Status::Fail);
-    failed.filter_map(|(exercise, _)| Some((exercise, why(&exercise.id)?))).collect()
 }
 
 /// Takes away the zero of a student whose repository couldn't be fetched, unless there is other work.

@@ -6,16 +6,15 @@ use jiff::Timestamp;
 use lab::Status;
 
 use super::decision::Score;
-use super::doubts::doubtful_failures;
 use crate::alike::{self, Alike};
-use crate::assignment::{Assignment, Edition};
+use crate::assignment::{Assignment, Edition, Exercise};
 use crate::course::Gradebook;
 use crate::grade::{ExerciseGrade, Grade};
 use crate::report::{Previous, Subject};
 use crate::sheet::facts::{self, Facts};
 use crate::sheet::prose::Wording;
 use crate::sheet::{self, Typed};
-use crate::submission::Intake;
+use crate::submission::{Intake, Origin, Submission};
 use crate::{Roster, digest};
 
 /// How a file came into the gradebook.
@@ -214,6 +213,24 @@ impl Evidence {
             _ => String::new(),
         }
     }
+}
+
+/// Returns the failed exercises of `grade` whose real answer may not have run, each with the reason. `attempts` are all
+/// the submissions of its student.
+pub(crate) fn doubtful_failures<'a>(
+    edition: &'a Edition,
+    grade: &Grade,
+    attempts: &[(&Submission, &'a Origin)],
+) -> Vec<(&'a Exercise, &'a str)> {
+    let Some(&(graded, origin)) = attempts.iter().find(|(submission, _)| submission.attempt == grade.attempt) else {
+        return Vec::new();
+    };
+    let has_later_unreadable =
+        attempts.iter().any(|(other, _)| other.sheet.is_none() && other.submitted > graded.submitted);
+    let why = |id| origin.slips.of(id).or(has_later_unreadable.then_some("a later submission can't be read"));
+
+    let failed = edition.exercises.iter().zip(&grade.exercises).filter(|(_, result)| result.status == Status::Fail);
+    failed.filter_map(|(exercise, _)| Some((exercise, why(&exercise.id)?))).collect()
 }
 
 /// Stored decisions contain these digests, so what goes into them must never change.

@@ -14,7 +14,7 @@
 mod decide;
 mod decision;
 pub(crate) mod doubts;
-mod evidence;
+pub(crate) mod evidence;
 pub(crate) mod mark;
 mod marks;
 mod review;
