@@ -62,7 +62,14 @@ impl Results {
             Subject::Doubt(_, Topic::Status, _) if decisions.ignore_status => true,
             _ => self.is_settled(assignment, subject),
         };
-        self.raise(&worksheet::concerns(assignment, (book, links), &self.class.grades, &is_settled, now));
+        self.raise(&worksheet::concerns(
+            assignment,
+            (book, links),
+            &Default::default(),
+            &self.class.grades,
+            &is_settled,
+            now,
+        ));
     }
 
     /// Compares the header of every graded sheet with the assignment. A mismatch is a warning if the exercises that it affects

@@ -26,6 +26,8 @@ pub struct Gradebook {
     pub guessed_encoding: Option<&'static str>,
     /// When the file was saved, if the caller knows.
     pub made: Option<jiff::Timestamp>,
+    /// The line of the first student's row that has text beyond the last header.
+    pub overlong: Option<usize>,
     /// Canvas's row with the maximum points of each column.
     pub(crate) points_possible: Vec<String>,
     columns: Columns,
@@ -122,6 +124,9 @@ impl Gradebook {
             _ => None,
         };
         let group = cell(row, columns.group).filter(|group| is_group(group));
+        if row.cells.iter().skip(self.header.len()).any(|cell| !cell.is_empty()) {
+            self.overlong.get_or_insert(row.line);
+        }
         let mut cells = row.cells.clone();
         cells.resize(self.header.len(), String::new());
         self.students.push(Enrolled { student, cells, ids, number, group, login: cell(row, columns.login) });

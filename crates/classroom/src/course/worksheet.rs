@@ -48,6 +48,8 @@ pub(crate) struct State {
     pub is_overdue: bool,
     pub has_extension: bool,
     pub is_locked: bool,
+    /// When the student last changed it.
+    pub submitted: Option<Timestamp>,
     /// The student's deadline, from an extension or an override.
     pub due: Option<Timestamp>,
     /// When Moodle stops accepting the student's work.
@@ -91,8 +93,7 @@ impl StateColumns {
 
         state.due = state.time(cell(self.due), due);
         state.cutoff = state.time(cell(self.cutoff), due);
-        // This time is parsed only to note if it is unreadable.
-        state.time(submitted, due);
+        state.submitted = state.time(submitted, due);
 
         for part in cell(self.status).split(" -") {
             match words(part).join(" ").as_str() {

@@ -159,7 +159,8 @@ impl Evidence {
 
             let is_revision = is_earlier && other.name == graded.name && arrival.source == graded_arrival.source;
             let has_order = other.submitted.zip(graded.submitted).is_some_and(|(one, other)| one != other);
-            if self.assignment.keep == Keep::Last && !has_order && !is_revision {
+            let has_returned = arrival.repeated > Some(graded_arrival.repeated.unwrap_or(graded_arrival.time));
+            if self.assignment.keep == Keep::Last && (has_returned || !(has_order || is_revision)) {
                 return Some((
                     Topic::Attempts,
                     "it's unknown which submission is the last. Accept the graded one, or withdraw it",

@@ -29,6 +29,8 @@ pub struct Arrival {
     pub source: String,
     /// When that download was recorded.
     pub time: Timestamp,
+    /// When a download last showed that the student had handed it in again.
+    pub repeated: Option<Timestamp>,
 }
 
 /// A submission that counts.
@@ -48,6 +50,8 @@ pub struct Evidence {
     pub arrivals: Vec<Arrival>,
     /// The course system's exports, each with its students' positions in the roster.
     pub exports: Vec<(Gradebook, Vec<Option<usize>>)>,
+    /// When the course system last received any of the gradebook's work from each student, by position in the roster.
+    pub received: BTreeMap<usize, Timestamp>,
     /// Why a student's repository couldn't be fetched, by the student's id.
     pub unfetched: BTreeMap<String, String>,
     /// The students whose work was graded before there was a gradebook.
@@ -81,6 +85,7 @@ impl Evidence {
         Self {
             arrivals: Vec::new(),
             exports: Vec::new(),
+            received: BTreeMap::new(),
             unfetched: BTreeMap::new(),
             graded_earlier: BTreeSet::new(),
             previous: Previous::default(),

@@ -81,7 +81,7 @@ impl Evidence {
 
         concerns.extend(self.about_files(grades));
         if let Some((book, links)) = self.exports.iter().rfind(|(book, _)| book.moodle().is_some()) {
-            concerns.extend(worksheet::concerns(assignment, (book, links), grades, is_settled, now));
+            concerns.extend(worksheet::concerns(assignment, (book, links), &self.received, grades, is_settled, now));
         }
         concerns.extend(doubts::unknown_penalties(assignment, grades, |grade| self.may_be_late(grade)));
 

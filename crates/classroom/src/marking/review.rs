@@ -212,10 +212,12 @@ impl Evidence {
 
         let rubric = self.rubric(subject);
         if decisions.windows(2).any(|pair| pair[0].points_by(rubric) != pair[1].points_by(rubric)) {
-            return Outcome::Open(
-                Topic::Conflict,
-                Vec::from_iter(decisions.iter().map(ToString::to_string)).join(", but "),
-            );
+            let describe = |one: &&Decision| match one.points_by(rubric).filter(|now| Some(*now) != one.ruling.points())
+            {
+                Some(now) => format!("{one} for a level that now gives {now}"),
+                None => one.to_string(),
+            };
+            return Outcome::Open(Topic::Conflict, Vec::from_iter(decisions.iter().map(describe)).join(", but "));
         }
         let now = self.score(grade, subject);
         let overtaken = decisions.iter().find_map(|one| one.why_overtaken(now, rubric, &self.assignment.edition));

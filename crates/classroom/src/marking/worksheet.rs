@@ -1,5 +1,7 @@
 //! What Moodle's worksheet has to say against the grades.
 
+use std::collections::BTreeMap;
+
 use jiff::{SignedDuration, Timestamp};
 
 use super::IsSettled;
@@ -17,6 +19,7 @@ enum Finding {
     Unreadable,
     Draft,
     NotDownloaded,
+    Resubmitted,
     Unmatched,
     BeforeCutoff,
     StillOpen,
@@ -24,10 +27,12 @@ enum Finding {
     NoTime,
 }
 
-/// Returns the concerns at the time `now`. `links` has the position in `grades` of each of the worksheet's students.
+/// Returns the concerns at the time `now`. `links` has the position in `grades` of each of the worksheet's students, and
+/// `received` the time of the latest work that a download had from them.
 pub(crate) fn concerns(
     assignment: &Assignment,
     (book, links): (&Gradebook, &[Option<usize>]),
+    received: &BTreeMap<usize, Timestamp>,
     grades: &[Grade],
     is_settled: IsSettled<'_>,
     now: Timestamp,
@@ -39,7 +44,7 @@ pub(crate) fn concerns(
         let grade = link.and_then(|at| grades.get(at));
         let id = grade.map_or(&row.student.id, |grade| &grade.student.id);
         let findings = match grade {
-            Some(grade) => Finding::all(assignment, &state, grade, now),
+            Some(grade) => Finding::all(assignment, &state, grade, link.and_then(|at| received.get(&at).copied()), now),
             None => Vec::from_iter((book.is_anonymous() && state.has_work).then_some(Finding::Unmatched)),
         };
 
@@ -58,13 +63,21 @@ pub(crate) fn concerns(
 }
 
 impl Finding {
-    fn all(assignment: &Assignment, state: &State, grade: &Grade, now: Timestamp) -> Vec<Self> {
+    fn all(
+        assignment: &Assignment,
+        state: &State,
+        grade: &Grade,
+        received: Option<Timestamp>,
+        now: Timestamp,
+    ) -> Vec<Self> {
         let mut all = Vec::from_iter(state.unreadable.as_ref().map(|_| Self::Unreadable));
         if grade.submission.is_empty() {
             let is_open = state.due.max(state.cutoff).map_or(state.has_extension, |end| now < end);
             all.extend(if state.has_work { Some(Self::NotDownloaded) } else { is_open.then_some(Self::StillOpen) });
         } else {
+            let is_outdated = state.submitted.zip(received).is_some_and(|(shown, known)| shown > known);
             all.extend(state.is_draft.then_some(Self::Draft));
+            all.extend(is_outdated.then_some(Self::Resubmitted));
             all.extend(Self::of_time(assignment, state, grade));
         }
         all
@@ -98,6 +111,9 @@ impl Finding {
             Self::NoTime => (Topic::Status, "the worksheet doesn't show this work or its time"),
             Self::Draft => (Topic::Draft, "Moodle has only a draft"),
             Self::NotDownloaded => (Topic::Missing, "the worksheet shows work, but no download has it"),
+            Self::Resubmitted => {
+                (Topic::Missing, "the worksheet shows a later submission. Download it, or accept if it's the same work")
+            }
             Self::BeforeCutoff => (Topic::Closed, "the work came after `closes`, but before Moodle's cut-off date"),
             Self::StillOpen => return Concern::warning(Subject::Total(student.into()), sentence),
             Self::Unmatched => {
@@ -131,6 +147,10 @@ impl Finding {
             Self::NotDownloaded => format!(
                 "the worksheet shows work by {students}, but the download has none; download the submissions again, or set \
                  their points with `swarmlab mark`"
+            ),
+            Self::Resubmitted => format!(
+                "the worksheet shows later work by {students} than any download has, so the file to upload has no grade for \
+                 them. Download the submissions again"
             ),
             Self::Unmatched => format!(
                 "the worksheet shows work by {students}, but the sheets don't settle who that is. Assign their files with `swarmlab mark`"

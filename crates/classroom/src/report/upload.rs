@@ -109,9 +109,10 @@ impl GradeFile {
     /// Returns a concern for each grade that the file leaves as a person set it.
     pub(crate) fn concerns(&self) -> impl Iterator<Item = Concern> {
         self.kept().map(|(id, theirs, ours)| {
+            let keep = if theirs == EXCUSED { "excuse the student" } else { "give the total that it stands for" };
             let why = format!(
                 "the course system's grade is `{theirs}`, and swarmlab's is {ours} on that scale. Accept to replace it, or \
-                 give the total that it stands for to keep it"
+                 {keep} to keep it"
             );
             Concern::new(course_grade(id, theirs), Topic::CourseGrade, why)
         })
@@ -129,7 +130,7 @@ impl Results {
         let kept =
             Vec::from_iter(file.kept().map(|(id, theirs, ours)| format!("{id} ({theirs}; swarmlab gives {ours})")));
         let warning = format!(
-            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked, add --overwrite",
+            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked or excused, add --overwrite",
             file.name,
             list(&kept.iter().map(String::as_str).collect::<Vec<_>>())
         );
@@ -241,20 +242,22 @@ impl<'a> Export<'a> {
 
         if system == Some(System::Canvas) {
             line.written.excused = self.results.excused.contains(id) && current != "N/A";
-            if line.written.excused || current == "N/A" || (current == EXCUSED && !given.excused) {
+            if line.written.excused || current == "N/A" {
                 return line.written.excused.then(|| EXCUSED.to_owned());
             }
         }
         let is_empty = ["", "-"].contains(&current) || (current == EXCUSED && given.excused);
         let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
-        if self.results.is_withheld(id) || self.points(grade, state.has_work || !(is_empty || is_ours)).is_none() {
+        let is_their_excuse = system == Some(System::Canvas) && current == EXCUSED && !given.excused;
+        let shows_work = state.has_work || !(is_empty || is_ours || is_their_excuse);
+        if self.results.is_withheld(id) || self.points(grade, shows_work).is_none() {
             return None;
         }
 
         // A grade that a person entered stays, and is reported if it differs.
         let accepted = self.results.treatments.get(id).map(|treatment| &treatment.accepted);
-        let is_overruled =
-            self.decisions.overwrite || accepted.is_some_and(|all| all.contains(&course_grade(id, current)));
+        let is_overruled = (self.decisions.overwrite && !is_their_excuse)
+            || accepted.is_some_and(|all| all.contains(&course_grade(id, current)));
         if state.is_locked || !(is_empty || is_status || is_ours || is_overruled) {
             line.is_kept = amount(current) != line.ours;
             return None;

@@ -175,6 +175,7 @@ impl Examined {
 
         let mut evidence = Evidence::new(assignment, any, roster, intake);
         evidence.arrivals = download.arrivals;
+        evidence.received = download.received;
         evidence.unfetched = download.unfetched;
         evidence.graded_earlier = download.graded_earlier;
         evidence.exports.clone_from(gradebooks);

@@ -39,6 +39,11 @@ impl Import {
         if let Some(note) = book.notes.first() {
             return Err(wrong(format!("line {}: {}; correct that row", note.line, note.found)));
         }
+        if let Some(line) = book.overlong {
+            return Err(wrong(format!(
+                "line {line} has more cells than the header; write a number such as 12,5 as 12.5"
+            )));
+        }
         let at = self.position(&book).ok_or_else(|| {
             wrong(format!(
                 "no single column has the points; set `column` in course.toml to one of `{}`",

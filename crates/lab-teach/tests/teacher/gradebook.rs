@@ -270,6 +270,40 @@ fn a_worksheet_of_another_day_does_not_date_the_work() {
 }
 
 #[test]
+fn an_old_download_does_not_get_the_time_of_a_resubmission() {
+    let course = moodle_course();
+    from_moodle(&course, "ann", "third", 19, "");
+    from_moodle(&course, "ann", "third", 21, "");
+    assert!(course.marker("teacher").queue()[0].why.contains("shows a later submission"));
+    assert_eq!(crate::course::points(&course.marker("teacher").results), "0.33 0");
+
+    from_moodle(&course, "ann", "right", 21, "");
+    assert_eq!((course.topics(), course.totals()), (vec![], "0.9 0".into()));
+}
+
+#[test]
+fn a_return_to_an_earlier_answer_is_asked_about() {
+    let moodle = moodle_course();
+    moodle.edit("assignment.toml", "best", "last");
+    from_moodle(&moodle, "ann", "right", 17, "");
+    from_moodle(&moodle, "ann", "third", 18, "");
+    moodle.write("again/worksheet.csv", moodle.read("third/worksheet.csv").replace("18 Dec", "19 Dec"));
+    moodle.hand_in("again/ann_97_assignsubmission_file/sheet.md", sheet("ann", "right"));
+
+    let canvas = Course::new();
+    for (number, word) in [(1, "right"), (2, "third"), (3, "right")] {
+        canvas.hand_in(&format!("in{number}/ann_10_900{number}_sheet.md"), sheet("ann", word));
+    }
+
+    for (course, file) in [(moodle, "third/ann_97_assignsubmission_file"), (canvas, "ann_10_9002_sheet.md")] {
+        assert_eq!(course.topics(), [Topic::Attempts], "{file}");
+        course.decide(file, Action::Withdraw);
+        assert_eq!(course.topics(), [], "{file}");
+        assert!(course.totals().starts_with("1 0"), "{file}");
+    }
+}
+
+#[test]
 fn a_listed_time_does_not_date_later_work() {
     let course = moodle_course();
     course.write("submitted.csv", "ann,2020-12-19 10:00\n");

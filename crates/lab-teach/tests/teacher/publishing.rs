@@ -111,7 +111,8 @@ fn canvas_gets_an_excuse_and_its_end() {
     let (course, mut system) = published(false);
     let excuse = course.decide("ann", Action::Excuse);
     system.set(1, "EX");
-    assert_eq!(remedies(&course, &system), [("ann".into(), Remedy::Upload), ("ben".into(), Remedy::Enter)]);
+    assert_eq!(remedies(&course, &system), [("ann".into(), Remedy::Upload), ("ben".into(), Remedy::Decide)]);
+    assert_eq!(course.totals(), "excused open 1 1 1");
     system.upload(&course);
     assert_eq!(system.grades[0].0, "EX");
 

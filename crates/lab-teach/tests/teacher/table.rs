@@ -53,6 +53,7 @@ fn marks_are_imported_and_the_lowest_is_dropped() {
             "`bne` in oral.csv is no single student of the course | oral.csv has no points for ben",
         ),
         ("id,points\nann,20\n", "`20` for ann; expected 0 to 2 points"),
+        ("id,points\nann,1,5\n", "line 2 has more cells than the header"),
         ("id,points\nann,1\nann,2\n", "duplicate id"),
         ("id,first try,second try\nann,1,2\n", "set `column`"),
     ] {

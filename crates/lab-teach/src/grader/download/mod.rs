@@ -44,6 +44,8 @@ pub struct Download {
     pub ignored: Vec<FileRecord>,
     /// The times that [`TIMES`] lists for students, by their positions in the roster.
     pub times: BTreeMap<usize, Timestamp>,
+    /// For the work in a gradebook, when the course system last received some from each student, by position in the roster.
+    pub received: BTreeMap<usize, Timestamp>,
     /// Why a student's repository couldn't be fetched, by the student's id.
     pub unfetched: BTreeMap<String, String>,
     /// What the teacher should know.

@@ -25,6 +25,8 @@ struct Work {
     arrival: Arrival,
     /// The listed time and the course system's, by source. Grading a source again corrects what it says.
     times: BTreeMap<String, [Option<Timestamp>; 2]>,
+    /// The exports that gave it the course system's time, by source.
+    dated_by: BTreeMap<String, Vec<(String, String)>>,
     /// The number of the last record that had it.
     last_seen: usize,
     content: String,
@@ -47,6 +49,7 @@ impl Download {
         let mut download = Self::default();
         let mut left_out = Vec::new();
         let all = distinct_work(&records, class, store)?;
+        download.received = last_received(&all, class);
         let last_at: BTreeMap<_, _> = all.iter().map(|work| (work.place(), work.last_seen)).collect();
         for mut work in all {
             let is_revised = last_at[&work.place()] > work.last_seen;
@@ -104,17 +107,21 @@ fn distinct_work(records: &[Record], class: &Class, store: &Store) -> Result<Vec
         for mut work in uploads {
             work.pending.attribute(None, &titles, class);
             let id = work.arrival.id.clone();
-            for [_, received] in work.times.values_mut() {
-                let first =
-                    dated.entry((work.pending.path.clone(), *received)).or_insert_with(|| work.unsigned.clone());
-                *received = received.filter(|_| *first == work.unsigned);
-            }
 
             // Two files of one download are never merged.
             let same_content = by_content.entry(work.content.clone()).or_default();
             let is_free = |at: &usize| all[*at].last_seen < number;
             let copy = || same_content.iter().copied().filter(is_free).find(|at| all[*at].is_same(&work, class));
             let at = by_id.get(&id).copied().filter(is_free).or_else(copy);
+
+            if let Some(at) = at {
+                work.drop_time_of_later_work(&all[at]);
+            }
+            for [_, received] in work.times.values_mut() {
+                let first =
+                    dated.entry((work.pending.path.clone(), *received)).or_insert_with(|| work.unsigned.clone());
+                *received = received.filter(|_| *first == work.unsigned);
+            }
 
             by_id.insert(id, at.unwrap_or(all.len()));
             match at {
@@ -127,6 +134,19 @@ fn distinct_work(records: &[Record], class: &Class, store: &Store) -> Result<Vec
         }
     }
     Ok(all)
+}
+
+/// Returns when the course system last received work from each student, by position in the roster, if it has dated all of theirs.
+fn last_received(all: &[Work], class: &Class) -> BTreeMap<usize, Timestamp> {
+    let mut times: BTreeMap<usize, Vec<Option<Timestamp>>> = BTreeMap::new();
+    for work in all {
+        for author in anonymous::authors(&work.pending, class) {
+            times.entry(author).or_default().push(work.last_received());
+        }
+    }
+
+    let dated = times.into_iter().filter(|(_, times)| !times.contains(&None));
+    dated.filter_map(|(author, times)| Some((author, times.into_iter().flatten().max()?))).collect()
 }
 
 fn arrival(record: &Record, path: &str, content: &str) -> Arrival {
@@ -176,6 +196,7 @@ impl Work {
             arrival: arrival(record, &path, &content),
             pending: Pending { name, path, files, listed, is_nested, comment, is_recorded: true, ..Pending::default() },
             times: [(record.source.clone(), times)].into(),
+            dated_by: [(record.source.clone(), record.exports.clone())].into(),
             last_seen: number,
             content,
             unsigned,
@@ -196,7 +217,32 @@ impl Work {
         authors.first() == anonymous::authors(&later.pending, class).first()
     }
 
+    fn last_received(&self) -> Option<Timestamp> {
+        self.times.values().filter_map(|[_, received]| *received).max()
+    }
+
+    /// A download that is graded again with a newer worksheet would get the time of a submission that it lacks.
+    fn drop_time_of_later_work(&mut self, known: &Self) {
+        let source = &self.arrival.source;
+        let first = known.times.get(source).and_then(|[_, received]| *received);
+        if first.is_some() && self.last_received() > first && known.dated_by.get(source) != self.dated_by.get(source) {
+            self.times.values_mut().for_each(|[_, received]| *received = None);
+        }
+    }
+
     fn merge(&mut self, later: Self) {
+        // Canvas gives every upload a new name, and the other systems a new time.
+        let has_new_name =
+            Label::parse(&later.pending.name).is_some() && !self.arrival.copies.contains(&later.arrival.id);
+        let has_new_time = !self.times.contains_key(&later.arrival.source)
+            && self.last_received().is_some_and(|known| later.last_received() > Some(known));
+        if has_new_name || has_new_time {
+            self.arrival.repeated = Some(later.arrival.time);
+        }
+        if later.last_received().is_some() {
+            self.dated_by.extend(later.dated_by);
+        }
+
         // A course system's name is worth keeping, because the feedback goes back under it.
         let rank = |one: &Pending| (Label::parse(&one.name).is_some(), matches!(one.named, Match::Found(_)));
         if self.arrival.source == later.arrival.source || rank(&later.pending) > rank(&self.pending) {
