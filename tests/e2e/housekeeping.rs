@@ -160,6 +160,8 @@ fn disk_removes_only_what_is_chosen_and_what_swarmlab_wrote() {
 
         let own = account.write("cache/swarmlab/my-notes", "mine");
         disk("disk rm --all --yes", 0);
-        assert!(own.exists() && !account.home.join(".local/state/swarmlab").exists());
+        let state = account.home.join(".local/state/swarmlab");
+        let left = || std::process::Command::new("find").arg(&state).output().unwrap().stdout;
+        assert!(own.exists() && !state.exists(), "{}", String::from_utf8_lossy(&left()));
     }
 }

@@ -69,6 +69,11 @@ fn nothing_names_the_cause_until_the_shop_is_repaired() {
     assert_eq!(record(&account)["alone"], 1);
     account.expect("check", 0, &[]);
     account.expect("stop --discard", 0, &[]);
+
+    // The tests of one user share a cache.
+    let mut uninstall = account.command(&["disk", "rm", "--all", "--yes"]);
+    let done = uninstall.env("XDG_CACHE_HOME", account.home.join("cache")).output().unwrap();
+    assert!(!account.home.join(".local/state/swarmlab").exists(), "{done:?}");
 }
 
 #[test]

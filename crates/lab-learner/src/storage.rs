@@ -62,6 +62,8 @@ pub fn list() -> Result<Vec<Item>, CliError> {
         find(&own, &["progress.json", "page.json", "imported"]),
         is_running,
     );
+    let practice = find(&own, &["practice.json", "incident"]);
+    add("practice", Kind::Work, "the record of your practice, and the open incident", practice, is_running);
     add("handouts", Kind::Work, "homework that you opened in the page", find(&own, &["handouts"]), is_running);
     add("class", Kind::Work, "the live class that you teach", find(&own, &["class"]), false);
 
@@ -150,7 +152,7 @@ fn forget_cluster(progress_file: &mut ProgressFile, name: &str) {
 /// Removes the locks and the directories, once all items are gone. Returns the directories that hold something else.
 pub fn remove_directories() -> Result<Vec<PathBuf>, CliError> {
     let own = progress_file::folder()?;
-    for lock in ["open.lock", "progress.lock", "page.lock", "labs/.lock"] {
+    for lock in ["open.lock", "progress.lock", "page.lock", "practice.lock", "labs/.lock"] {
         let _ = fs::remove_file(own.join(lock));
     }
 
