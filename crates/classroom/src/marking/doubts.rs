@@ -111,10 +111,17 @@ impl Evidence {
         for grade in grades {
             let Some((topic, why)) = self.doubt_about_files(grade) else { continue };
             let concern = Concern::doubt(&grade.student.id, topic, why).asking(format!("for {STUDENTS}, {why}"));
+            let concern = concern.since(self.last_repeated(grade).filter(|_| topic == Topic::Attempts));
             // Unreadable work has no points, and the student should learn why.
             concerns.push(concern.withholding(topic != Topic::Unreadable));
         }
         concerns
+    }
+
+    /// Returns when a download last showed that the student had gone back to work that isn't graded.
+    fn last_repeated(&self, grade: &Grade) -> Option<jiff::Timestamp> {
+        let others = self.submissions_of(&grade.student.id).iter().filter(|at| Some(**at) != self.graded(grade));
+        others.filter_map(|at| self.arrivals[self.intake.origins[*at].file].repeated).max()
     }
 
     fn doubt_about_files(&self, grade: &Grade) -> Option<(Topic, &'static str)> {

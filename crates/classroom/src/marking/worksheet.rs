@@ -48,13 +48,17 @@ pub(crate) fn concerns(
             None => Vec::from_iter((book.is_anonymous() && state.has_work).then_some(Finding::Unmatched)),
         };
 
+        let concern = |finding: Finding, example: &str| {
+            finding.concern(id, example).since(state.submitted.filter(|_| finding == Finding::Resubmitted))
+        };
+
         // The later findings depend on the answers to the earlier ones.
-        let Some(finding) = findings.into_iter().find(|finding| !is_settled(&finding.concern(id, "").matter.subject))
+        let Some(finding) = findings.into_iter().find(|finding| !is_settled(&concern(*finding, "").matter.subject))
         else {
             continue;
         };
-        example = example.or(state.unreadable);
-        let concern = finding.concern(id, example.as_deref().unwrap_or_default());
+        example = example.or(state.unreadable.clone());
+        let concern = concern(finding, example.as_deref().unwrap_or_default());
         found.push((finding, concern.withholding(grade.is_some_and(|grade| finding.withholds(grade)))));
     }
 
@@ -111,9 +115,10 @@ impl Finding {
             Self::NoTime => (Topic::Status, "the worksheet doesn't show this work or its time"),
             Self::Draft => (Topic::Draft, "Moodle has only a draft"),
             Self::NotDownloaded => (Topic::Missing, "the worksheet shows work, but no download has it"),
-            Self::Resubmitted => {
-                (Topic::Missing, "the worksheet shows a later submission. Download it, or accept if it's the same work")
-            }
+            Self::Resubmitted => (
+                Topic::Missing,
+                "the worksheet shows a later submission. Download it, or accept if it's the graded work again",
+            ),
             Self::BeforeCutoff => (Topic::Closed, "the work came after `closes`, but before Moodle's cut-off date"),
             Self::StillOpen => return Concern::warning(Subject::Total(student.into()), sentence),
             Self::Unmatched => {

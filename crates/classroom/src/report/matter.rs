@@ -173,4 +173,12 @@ impl Concern {
             subject => subject.student().unwrap_or_default(),
         }
     }
+
+    /// Ties a doubt to the event that raised it, so that accepting it doesn't settle the next one.
+    pub fn since(mut self, event: Option<jiff::Timestamp>) -> Self {
+        if let (Subject::Doubt(_, _, detail), Some(time)) = (&mut self.matter.subject, event) {
+            *detail = time.to_string();
+        }
+        self
+    }
 }

@@ -282,6 +282,18 @@ fn an_old_download_does_not_get_the_time_of_a_resubmission() {
 }
 
 #[test]
+fn accepting_one_resubmission_does_not_hide_the_next() {
+    let course = moodle_course();
+    from_moodle(&course, "ann", "third", 17, "");
+    for day in [18, 19] {
+        from_moodle(&course, "ann", "third", day, "");
+        assert_eq!(course.topics(), [Topic::Missing], "{day}");
+        course.decide("ann:missing", Action::Accept);
+        assert_eq!(course.topics(), [], "{day}");
+    }
+}
+
+#[test]
 fn a_return_to_an_earlier_answer_is_asked_about() {
     let moodle = moodle_course();
     moodle.edit("assignment.toml", "best", "last");
@@ -293,6 +305,9 @@ fn a_return_to_an_earlier_answer_is_asked_about() {
     let canvas = Course::new();
     for (number, word) in [(1, "right"), (2, "third"), (3, "right")] {
         canvas.hand_in(&format!("in{number}/ann_10_900{number}_sheet.md"), sheet("ann", word));
+        if number == 2 {
+            canvas.decide("ann:attempts", Action::Accept);
+        }
     }
 
     for (course, file) in [(moodle, "third/ann_97_assignsubmission_file"), (canvas, "ann_10_9002_sheet.md")] {
