@@ -24,7 +24,7 @@ pub(super) enum Outcome<'l> {
 pub(super) struct Review {
     pub awards: Vec<Award>,
     pub concerns: Vec<Concern>,
-    /// The points that a total has to know of; see [`Decision::basis`].
+    /// The points that a total is based on; see [`Decision::basis`].
     basis: BTreeMap<String, Points>,
 }
 

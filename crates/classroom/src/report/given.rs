@@ -53,7 +53,7 @@ impl Previous {
         answers.map(|answer| (&*answer.id, answer.commands.iter().map(|ran| &*ran.command).collect())).collect()
     }
 
-    /// Returns a record of the grades that only these results know of, so that other tutors learn of them.
+    /// Returns the grades that only these results record, as a publication that the gradebook shares with other tutors.
     pub fn publication(&self, known: &[Publication]) -> Option<Publication> {
         let students = self.given.clone().filter(|given| known.is_empty() && !given.is_empty())?;
         let time = format!("{:.6}", jiff::Timestamp::UNIX_EPOCH);

@@ -29,7 +29,7 @@ impl Export {
     }
 }
 
-/// What a gradebook knows of the roster and the exports.
+/// The rosters and exports that a gradebook has recorded.
 #[derive(Default)]
 pub(super) struct History<'s> {
     store: Option<&'s Store>,
