@@ -182,6 +182,11 @@ pub fn moment(text: &str) -> Option<Timestamp> {
     text.parse().ok()
 }
 
+/// Formats a time in RFC 3339 format of fixed width, which sorts as text.
+pub fn sortable(time: Timestamp) -> String {
+    format!("{time:.6}")
+}
+
 /// Returns the time `hours` after the deadline, for tests.
 #[cfg(test)]
 pub(crate) fn after(due: &Due, hours: i64) -> Timestamp {

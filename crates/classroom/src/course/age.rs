@@ -4,7 +4,7 @@ use core::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use super::dates::local_time;
-use super::{Enrolled, Gradebook};
+use super::{EXCUSED, Enrolled, Gradebook};
 use crate::due::Due;
 
 impl Gradebook {
@@ -20,10 +20,10 @@ impl Gradebook {
         let by_deadlines =
             changed.iter().map(|(own, theirs)| self.state(own, due).due.cmp(&other.state(theirs, due).due));
         let by_names = time_in(&self.file).zip(time_in(&other.file)).map(|(own, theirs)| own.cmp(&theirs));
-        // Without dates, what shows the order is that grades are seldom removed.
-        let filled =
-            |row: &Enrolled| row.cells.iter().filter(|cell| !cell.is_empty() && self.moodle().is_none()).count();
-        let by_grades = changed.iter().map(|(own, theirs)| filled(own).cmp(&filled(theirs)));
+        // Without dates, what shows the order is that grades and excuses are seldom removed.
+        let undated = changed.iter().filter(|_| self.moodle().is_none());
+        let by_grades = undated.flat_map(|(own, theirs)| settled(own).into_iter().zip(settled(theirs)));
+        let by_grades = by_grades.map(|(own, theirs)| own.cmp(&theirs));
 
         let by_dates = unanimous(by_changes).then_with(|| unanimous(by_deadlines));
         by_dates.then(by_names.unwrap_or(Ordering::Equal)).then_with(|| unanimous(by_grades))
@@ -35,6 +35,12 @@ impl Gradebook {
         let times = row.cells.get(columns.submitted..columns.feedback.unwrap_or(row.cells.len()))?;
         times.iter().filter_map(|cell| local_time(cell)).max()
     }
+}
+
+/// Returns how many of a row's cells are filled, and how many excuse the student.
+fn settled(row: &Enrolled) -> [usize; 2] {
+    let count = |is_wanted: fn(&&String) -> bool| row.cells.iter().filter(is_wanted).count();
+    [count(|cell| !cell.is_empty()), count(|cell| *cell == EXCUSED)]
 }
 
 /// Returns the order that some rows show, unless others contradict it.

@@ -36,3 +36,6 @@ pub enum System {
     /// GitHub Classroom.
     GitHub,
 }
+
+/// Canvas's grade for a student who doesn't have to do the assignment.
+pub(crate) const EXCUSED: &str = "EX";

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::assignment::Assignment;
+use crate::due::sortable;
 use crate::report::published::Publication;
 use crate::report::{Subject, Topic};
 use crate::{Points, digest};
@@ -71,7 +72,7 @@ pub struct Signature {
 impl Signature {
     /// Creates a signature.
     pub fn new(author: &str, now: Timestamp, assignment: &Assignment) -> Self {
-        Self { author: crate::files::shown(author), time: format!("{now:.6}"), edition: assignment.edition.clone() }
+        Self { author: crate::files::shown(author), time: sortable(now), edition: assignment.edition.clone() }
     }
 }
 

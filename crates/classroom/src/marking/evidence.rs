@@ -164,6 +164,19 @@ impl Evidence {
         groups.flatten().map(String::as_str).filter(|member| *member != student).collect()
     }
 
+    /// Returns the positions of the files in which the other members of a group handed in the work that `file` has.
+    pub fn twins_of(&self, file: usize) -> BTreeSet<usize> {
+        let origins = &self.intake.origins;
+        let Some(own) = origins.iter().position(|origin| origin.file == file && origin.is_own) else {
+            return BTreeSet::new();
+        };
+
+        // An author's second upload of the same work is another attempt, with its own time.
+        let others = self.submissions_of(&self.intake.submissions[own].student.id).iter();
+        let copies = others.filter(|at| !origins[**at].is_own && self.answers[**at] == self.answers[own]);
+        copies.map(|at| origins[*at].file).collect()
+    }
+
     /// Returns the positions of a student's submissions in the intake.
     pub fn submissions_of(&self, student: &str) -> &[usize] {
         self.by_student.get(student).map_or(&[], Vec::as_slice)

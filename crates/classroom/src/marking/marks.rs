@@ -91,7 +91,7 @@ impl Evidence {
         for id in self.strangers(marks.filter_map(|one| one.subject.student())) {
             let why = format!(
                 "the roster no longer has the id `{id}`, so the decisions about that student have no effect. Accept that if they have \
-                 left; otherwise, give the roster an `id` column with the old ids"
+                 left; otherwise, give this assignment a roster of its own, with the old ids in an `id` column"
             );
             concerns.push(Concern::new(Subject::Setting(id.to_owned()), Topic::Settings, &why).asking(why));
         }

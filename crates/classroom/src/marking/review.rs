@@ -151,10 +151,16 @@ impl Evidence {
                 Some(_) if exercise.points.is_none() => {
                     Some((Topic::NotReplayed, exercise.trouble.clone().unwrap_or_default()))
                 }
-                Some(_) if self.assignment.question(&exercise.id).is_some() => open
-                    .map(|(_, why)| why)
-                    .or_else(|| self.why_unmarked(grade, exercise))
-                    .map(|why| (Topic::Written, why)),
+                Some(_) if self.assignment.question(&exercise.id).is_some() => match open {
+                    // It has been marked, but has no calculated points that the teacher could accept instead.
+                    Some((topic, why)) => {
+                        let mut concern = doubts::about_answer(student, &exercise.id, &exercise.title, topic, &why);
+                        concern.matter.topic = Topic::Written;
+                        review.concerns.push(concern);
+                        continue;
+                    }
+                    None => self.why_unmarked(grade, exercise).map(|why| (Topic::Written, why)),
+                },
                 Some(attempt) => open.or_else(|| Some((Topic::Replay, self.doubt_about(attempt, exercise)?))),
             };
             review.concerns.extend(

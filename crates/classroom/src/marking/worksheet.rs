@@ -117,7 +117,7 @@ impl Finding {
             Self::NotDownloaded => (Topic::Missing, "the worksheet shows work, but no download has it"),
             Self::Resubmitted => (
                 Topic::Missing,
-                "the worksheet shows a later submission. Download it, or accept if it's the graded work again",
+                "the worksheet shows a later submission. Download it under a new name, or accept if it's the graded work again",
             ),
             Self::BeforeCutoff => (Topic::Closed, "the work came after `closes`, but before Moodle's cut-off date"),
             Self::StillOpen => return Concern::warning(Subject::Total(student.into()), sentence),
@@ -155,7 +155,7 @@ impl Finding {
             ),
             Self::Resubmitted => format!(
                 "the worksheet shows later work by {students} than any download has, so the file to upload has no grade for \
-                 them. Download the submissions again"
+                 them. Download the submissions again, under a new name"
             ),
             Self::Unmatched => format!(
                 "the worksheet shows work by {students}, but the sheets don't settle who that is. Assign their files with `swarmlab mark`"

@@ -56,7 +56,7 @@ impl Previous {
     /// Returns the grades that only these results record, as a publication that the gradebook shares with other tutors.
     pub fn publication(&self, known: &[Publication]) -> Option<Publication> {
         let students = self.given.clone().filter(|given| known.is_empty() && !given.is_empty())?;
-        let time = format!("{:.6}", jiff::Timestamp::UNIX_EPOCH);
+        let time = crate::due::sortable(jiff::Timestamp::UNIX_EPOCH);
         Some(Publication { time, author: String::new(), file: String::new(), edition: None, students })
     }
 

@@ -9,9 +9,10 @@ use super::Results;
 use super::given::Given;
 pub use super::given::Publication;
 use super::results::list;
-use super::upload::{EXCUSED, GradeFile, Line, amount};
+use super::upload::{GradeFile, Line, amount};
 use crate::Points;
-use crate::course::{Gradebook, System};
+use crate::course::{EXCUSED, Gradebook, System};
+use crate::due::sortable;
 use crate::grade::Grade;
 
 /// A student whose grade in the course system isn't their mark, or may not be.
@@ -76,7 +77,7 @@ pub struct Comparison<'a> {
 impl<'a> Comparison<'a> {
     /// `publications` are oldest first.
     pub fn new(file: &'a GradeFile, export: &Gradebook, publications: &'a [Publication]) -> Self {
-        let made = export.made.map(|time| format!("{time:.6}")).unwrap_or_default();
+        let made = export.made.map(sortable).unwrap_or_default();
         let mut earlier: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for publication in publications.iter().filter(|publication| publication.file == file.name) {
             for (id, given) in &publication.students {
@@ -99,7 +100,7 @@ impl<'a> Comparison<'a> {
 
         let author = crate::files::shown(author);
         (!students.is_empty()).then(|| Publication {
-            time: format!("{now:.6}"),
+            time: sortable(now),
             author,
             file: self.file.name.into(),
             edition: edition.map(str::to_owned),

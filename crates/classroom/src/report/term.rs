@@ -8,7 +8,7 @@ use super::{ClassGrades, Results};
 use crate::course::participant;
 use crate::csv::row;
 use crate::grade::Grade;
-use crate::{Points, Student};
+use crate::{Points, Roster, Student};
 
 /// The marks of one assignment.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -110,6 +110,11 @@ fn drop_lowest<'c>(marks: &mut Vec<(&'c Column, Option<Points>)>, count: usize) 
         dropped.push(marks.remove(at).0.id.as_str());
     }
     dropped
+}
+
+/// Returns the students of the table's rows.
+pub fn roster(columns: &[Column]) -> Roster {
+    Roster { students: term_rows(columns).into_iter().map(|row| row.student.clone()).collect() }
 }
 
 /// Renders the [`table`] as CSV.

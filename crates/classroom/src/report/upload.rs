@@ -11,14 +11,11 @@ use super::results::list;
 use super::student::brief;
 use super::{Results, summary};
 use crate::assignment::Assignment;
-use crate::course::{Enrolled, Gradebook, Label, MoodleColumns, System, blackboard_id};
+use crate::course::{EXCUSED, Enrolled, Gradebook, Label, MoodleColumns, System, blackboard_id};
 use crate::csv::row;
 use crate::grade::{Grade, Standing};
 use crate::text::words;
 use crate::{Files, Points, Roster, archive};
-
-/// Canvas's grade for a student who doesn't have to do the assignment.
-pub(super) const EXCUSED: &str = "EX";
 
 /// The teacher's answers to the questions that grading can raise.
 #[derive(Debug, Clone, Copy, Default)]

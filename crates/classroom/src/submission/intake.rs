@@ -623,7 +623,7 @@ fn account_for(submission: &Submission, record: &mut FileRecord) {
             submission.notes.first().map_or("", |note| &note.found)
         }
         (_, Some(note)) if note.expected == NOT_GRADED => &note.found,
-        _ => "a later submission replaces it",
+        _ => "another submission counts instead",
     };
     record.add_reason(&reason.replace(char::is_control, "?"));
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use classroom::Points;
 use classroom::report::Results;
 use classroom::report::term::{self, Column};
-use classroom::{Points, Roster, Student};
 use lab::suggestion;
 use lab_runner::assignment::COURSE;
 use lab_runner::content::Content;
@@ -115,7 +115,7 @@ impl Course {
                 }
             }
             for (import, dir) in course.settings.import.iter().zip(course.dir.iter().cycle()) {
-                add(&import.id, dir, import.read(dir, &students_of(&columns))?, &mut columns);
+                add(&import.id, dir, import.read(dir, &term::roster(&columns))?, &mut columns);
             }
         }
 
@@ -158,12 +158,6 @@ impl Settings {
         column.may_be_dropped = self.drop_lowest > 0 && self.never_drop.iter().all(|kept| kept != name);
         column
     }
-}
-
-fn students_of(columns: &[Column]) -> Roster {
-    let student =
-        |row: &Vec<String>| Student { name: row[1].clone(), email: row[2].clone(), ..Student::unknown(&row[0]) };
-    Roster { students: term::table(columns, false).iter().skip(1).map(student).collect() }
 }
 
 fn id_of(dir: &Path) -> Option<String> {

@@ -80,6 +80,14 @@ impl Marker {
         }
     }
 
+    /// Returns the other files that have the same work by the same students, as when each partner uploads it.
+    fn twins_of(&self, id: &str) -> Vec<Subject> {
+        let evidence = self.evidence();
+        let file = evidence.arrivals.iter().position(|arrival| arrival.id == id);
+        let twins = file.into_iter().flat_map(|file| evidence.twins_of(file));
+        twins.map(|twin| Subject::File(evidence.arrivals[twin].id.clone())).collect()
+    }
+
     /// Replaces the name of a download with the ids of the files that first came with it.
     pub fn expand(&self, name: &str) -> Vec<String> {
         let arrivals = self.evidence().arrivals.iter().filter(|arrival| arrival.source == name.trim_end_matches('/'));
@@ -167,6 +175,11 @@ impl Marker {
             {
                 decisions.push(self.decision(kept, ruling.clone(), ""));
             }
+            if let (Subject::File(id), Ruling::Withdraw) = (&subject, &ruling) {
+                let twins = self.twins_of(id).into_iter().filter(|twin| covered.insert(twin.clone()));
+                decisions.extend(twins.map(|twin| self.decision(twin, Ruling::Withdraw, comment)));
+            }
+            covered.insert(subject.clone());
             let decision = self.decision(subject, ruling, comment);
             decisions.push(if alone { decision.for_student_alone() } else { decision });
         }

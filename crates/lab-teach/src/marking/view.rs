@@ -140,13 +140,13 @@ pub(super) fn answer_in<'g>(grade: &'g Grade, subject: &Subject) -> Option<&'g E
 }
 
 /// Says what accepting does.
-fn accepting(topic: Option<Topic>) -> &'static str {
+fn accepting(topic: Option<Topic>, has_work: bool) -> &'static str {
     match topic {
         Some(Topic::Message) => "marks the message as read",
         Some(Topic::Draft) => "counts the draft as handed in",
         Some(Topic::Status) => "goes by the time and the deadline that swarmlab has; work without a time is on time",
-        Some(Topic::Missing) => "counts the student as having handed in nothing",
-        Some(Topic::Attempts) => "keeps the submission that is graded now",
+        Some(Topic::Missing) if !has_work => "counts the student as having handed in nothing",
+        Some(Topic::Missing | Topic::Attempts) => "keeps the submission that is graded now",
         Some(Topic::Closed) => "lets the late rule stand",
         Some(Topic::Edition) => "grades the sheet by today's exercises and the student's own variant",
         Some(Topic::CourseGrade) => "replaces the course system's grade with swarmlab's at the next upload",
@@ -213,12 +213,11 @@ impl Marker {
     fn file(&self, at: usize) -> File {
         let arrival = &self.evidence().arrivals[at];
         let record = &self.results.files[at];
-        let added = format!("{:.6}", arrival.time);
         File {
             id: arrival.id.clone(),
             path: record.path.clone(),
             source: arrival.source.clone(),
-            added,
+            added: classroom::due::sortable(arrival.time),
             status: record.describe(),
         }
     }
@@ -274,7 +273,7 @@ impl Marker {
         item.partners =
             self.evidence().sharers(&self.results, subject).iter().filter_map(|id| names.get(id).cloned()).collect();
         item.needs_date = matches!(topic, Some(Topic::Status | Topic::Closed)) && self.graded_file(grade).is_some();
-        accepting(topic).clone_into(&mut item.accepting);
+        accepting(topic, index.is_some()).clone_into(&mut item.accepting);
         item.can_accept = self.why_unacceptable(subject).is_none();
         item.message = self.results.messages.get(id).cloned().unwrap_or_default();
         item.notes.extend(grade.notes.iter().map(|note| format!("{}:{}: {}", note.file, note.line, note.found)));

@@ -55,6 +55,30 @@ fn a_groups_answer_is_marked_once_for_all_unless_the_marker_says_otherwise() {
 }
 
 #[test]
+fn withdrawing_a_groups_work_withdraws_each_partners_copy() {
+    let course = Course::new();
+    for (download, word) in [("first", "right"), ("second", "third")] {
+        course.write(&format!("{download}/ann.md"), sheet("ann, ben", word));
+        course.hand_in(&format!("{download}/ben.md"), sheet("ann, ben", word));
+    }
+    assert_eq!(course.topics(), [Topic::Attempts; 2]);
+
+    course.decide("second/ann.md", Action::Withdraw);
+    assert_eq!((course.topics(), course.totals()), (vec![], "1 1 0 0 0".into()));
+}
+
+#[test]
+fn a_conflict_about_a_written_answer_is_not_called_unmarked() {
+    let course = course();
+    course.decide("ann/why", give("3"));
+    for (mut tutor, points) in ["1", "2"].map(|points| (course.marker(points), points)) {
+        tutor.decide(&["cam/why".into()], &give(points), "").unwrap();
+    }
+    let questions = course.marker("teacher").results.questions;
+    assert_eq!(questions, ["the points of cam for `why` aren't certain: 1 gave 1, but 2 gave 2"]);
+}
+
+#[test]
 fn a_partner_who_is_added_later_gets_the_works_mark() {
     let course = course();
     course.decide("cam/why", give("3"));

@@ -288,6 +288,11 @@ fn accepting_one_resubmission_does_not_hide_the_next() {
     for day in [18, 19] {
         from_moodle(&course, "ann", "third", day, "");
         assert_eq!(course.topics(), [Topic::Missing], "{day}");
+        let marker = course.marker("teacher");
+        assert_eq!(
+            marker.item(&marker.find("ann:missing").unwrap()).accepting,
+            "keeps the submission that is graded now"
+        );
         course.decide("ann:missing", Action::Accept);
         assert_eq!(course.topics(), [], "{day}");
     }

@@ -196,6 +196,14 @@ fn an_older_export_of_canvas_does_not_hide_a_persons_grade() {
 }
 
 #[test]
+fn a_cleared_grade_does_not_hide_a_new_excuse() {
+    let (course, mut system) = published(false);
+    system.set(0, "");
+    system.set(1, "EX");
+    assert_eq!(remedies(&course, &system), [("ann".into(), Remedy::Upload), ("ben".into(), Remedy::Decide)]);
+}
+
+#[test]
 fn another_assignments_export_is_refused() {
     let (course, system) = published(true);
     for other in [system.export().0.replace("Participant 1", "Participant 7"), System::new(false).export().0] {

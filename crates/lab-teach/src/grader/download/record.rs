@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use classroom::Student;
+use classroom::due::sortable;
 use classroom::report::Previous;
 use classroom::submission::{Entry, FileRecord};
 use jiff::Timestamp;
@@ -106,13 +107,13 @@ impl Download {
         let now = Timestamp::now();
         let record = Record {
             assignment: Some(class.assignment.id.clone()),
-            time: format!("{now:.6}"),
+            time: sortable(now),
             uploads: self.pending.iter().map(|one| self.receipt(one, class, store)).collect::<Result<_, _>>()?,
             ignored: self.ignored.clone(),
             unfetched: self.unfetched.clone(),
             roster: if exports.is_empty() { String::new() } else { roster_digest(class, exports.len()) },
             graded_earlier: if earlier.is_empty() { previous.submitters() } else { Vec::new() },
-            made: self.exports.iter().map(|export| format!("{:.6}", export.made)).collect(),
+            made: self.exports.iter().map(|export| sortable(export.made)).collect(),
             students: class.roster.students.clone(),
             source,
             exports,
