@@ -13,7 +13,7 @@ tools=/opt/swarmlab-ci/$(echo "${pinned[*]} ${pinned_29[*]}" | sha256sum | cut -
 export PATH=$tools:$PATH
 
 machine() {
-  install_programs chromium curl dockerd:docker.io git ip:iproute2 iptables jq nft:nftables openssl ping:iputils-ping ps:procps slirp4netns
+  install_programs chromium curl dockerd:docker.io git ip:iproute2 iptables jq mke2fs:e2fsprogs nft:nftables openssl ping:iputils-ping ps:procps slirp4netns
   if [ ! -x "$tools/shellcheck" ]; then
     conda_environment "tools-${tools##*/}" "${pinned[@]}"
     conda_environment "docker-${tools##*/}" "${pinned_29[@]}"

@@ -27,7 +27,7 @@ use std::process::ExitCode;
 
 use lab_cluster::{IN_PAGE, copy, editor, engine, forward, home, netview, probe, stand_ins};
 use lab_learner::active_lab::last_change;
-use lab_learner::{daemon, journal};
+use lab_learner::{daemon, hosted, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
 
@@ -60,6 +60,11 @@ pub fn main() -> ExitCode {
         // Under its own name, the first argument selects the mode.
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),
         (_, Some("attendant")) => daemon::main(rest),
+        (_, Some(hosted::MODE)) if !IN_PAGE => match rest {
+            [exercise, node] => lab_web::seat::visit(exercise, node),
+            _ => lab_web::seat::main(),
+        },
+        (_, Some(hosted::prompt::MODE)) if !IN_PAGE => hosted::prompt::main(),
         (_, Some(lab_cluster::background::SUPERVISOR)) => lab_cluster::background::supervise(rest),
         (_, Some("forwarder")) => forward::main(rest),
         (_, Some(lab_images::gateway::MODE)) => lab_images::gateway::main(rest),

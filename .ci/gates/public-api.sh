@@ -6,7 +6,7 @@
 
 releases=(76202cc 279f2090 2b8f73f3 e53e8ebc)
 # The crates that ARCHITECTURE.md declares internal.
-internal_crates=(atomic-file lab-cluster lab-images lab-learner lab-runner lab-sandbox lab-teach lab-tui lab-web machine-check web-libraries)
+internal_crates=(atomic-file lab-cluster lab-host lab-images lab-learner lab-runner lab-sandbox lab-teach lab-tui lab-web machine-check web-libraries)
 semver_checks_version=0.51.0
 # A finding that breaks nothing: both traits are implemented for every type with the same bounds.
 accepted_finding='trait container_runtime::Kept gained ContainerMetadata '

@@ -11,9 +11,10 @@ use lab_incident::Level;
 
 use crate::commands::args::LabsDir;
 use lab_cluster::{engine, interrupt};
+use lab_host::exam;
 use lab_learner::class;
 use lab_learner::progress_file::ProgressFile;
-use lab_runner::assignment::{COURSE, Class};
+use lab_runner::assignment::{COURSE, Class, EXAM};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::executor::StartError;
@@ -27,6 +28,7 @@ use lab_teach::grader::dry_run::Finding;
 use lab_teach::grader::{ci, proof, repositories};
 use lab_teach::marking::course::Course;
 
+mod host;
 mod open;
 mod update;
 
@@ -46,7 +48,8 @@ Run your first assignment in four steps:
   swarmlab grade week-3/submissions           grade their submissions
 
 During a live class:
-  swarmlab class open 2                       see each student's progress and who needs help")]
+  swarmlab class open 2                       see each student's progress and who needs help
+  sudo swarmlab class open --host 2           also run their labs, so that they need only a browser")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -70,6 +73,9 @@ enum Action {
         /// The incidents' level: 1, 2 or 3, as in `swarmlab practice`
         #[arg(long, default_value = "1", value_parser = super::practice::level, requires = "incidents")]
         level: Level,
+        /// Make it an exam of this length, which `class open --host` runs
+        #[arg(long, value_name = "MINUTES", value_parser = clap::value_parser!(u16).range(1..=i64::from(exam::MAX_MINUTES)))]
+        exam: Option<u16>,
         /// Due date [default: one week from now]
         #[arg(long, value_name = "DAY")]
         due: Option<String>,
@@ -148,7 +154,7 @@ enum Action {
         #[arg(required = true, value_name = "FOLDER")]
         folders: Vec<PathBuf>,
     },
-    /// Open a live class, with a web page that shows each student's current step and who needs help
+    /// Open a live class, with a web page that shows each student's current step and who needs help; or host its labs too
     Open(open::Args),
     /// For students: leave the class that you joined
     Leave,
@@ -187,11 +193,12 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     let assignment_dir = |named: &Option<PathBuf>| folder::assignment(named.as_deref(), &[Path::new(".")]);
     match &args.action {
-        Action::New { name, chapters, incidents, level, due, time_zone } => {
+        Action::New { name, chapters, incidents, level, exam, due, time_zone } => {
             let drawn = assignment::incidents(&content, incidents, *level)?;
             let class = assignment::create(&content, name, chapters, &drawn, due.as_deref(), time_zone.as_deref())?;
+            exam.map(|minutes| exam::create(&class.folder, minutes)).transpose()?;
             print_next_steps(name, &class, args.labs.path());
-            if !drawn.is_empty() {
+            if !drawn.is_empty() && exam.is_none() {
                 say!("\n{}", lab_runner::text::wrap_to_terminal(TAKE_HOME));
             }
         }
@@ -227,6 +234,12 @@ fn hand_out(
     worksheet: Option<&Path>,
     out: Option<PathBuf>,
 ) -> Result<(), CliError> {
+    if dir.join(EXAM).exists() {
+        return Err(CliError::usage(format!(
+            "a handout would give the exam away; run it with `swarmlab class open --host`, or remove {EXAM} to make it homework"
+        )));
+    }
+
     let out = out.unwrap_or_else(|| dir.join("handout"));
     let mut revision = with_edits(dir, content)?;
     let class = &mut revision.class;
@@ -237,7 +250,8 @@ fn hand_out(
         class.add_roster(worksheet)?;
     }
 
-    prove_draws(class, student, content)?;
+    let students = assignment::recipients(class, student)?.into_iter().flatten();
+    prove_draws(class, &Vec::from_iter(students.map(|student| student.id.as_str())), content)?;
     let written = assignment::write_handouts(class, student, &out)?;
     update::print_changes(&revision);
     print_handouts(written.count, &out);
@@ -258,18 +272,16 @@ fn hand_out(
     Ok(())
 }
 
-/// Fails unless the incidents of everyone who gets a handout work.
-fn prove_draws(class: &Class, student: Option<&str>, content: &Content) -> Result<(), CliError> {
+/// Fails unless the incidents of these students work.
+fn prove_draws(class: &Class, ids: &[&str], content: &Content) -> Result<(), CliError> {
     if !class.any.exercises.iter().any(|exercise| class.assignment.is_drawn(exercise)) {
         return Ok(());
     }
-    let students = assignment::recipients(class, student)?.into_iter().flatten();
-    let ids = Vec::from_iter(students.map(|student| student.id.as_str()));
 
     interrupt::watch();
     eprintln!("Verifying the incidents of {}.", count(ids.len(), "student"));
     let mut problems = 0;
-    proof::prove_draws(class, &ids, &*engine::by_name("embedded")?, content, |proved| {
+    proof::prove_draws(class, ids, &*engine::by_name("embedded")?, content, |proved| {
         eprintln!("  {}, for {}", proved.exercise, proved.variant);
         if !proved.works() {
             problems += print_proved(&proved);
@@ -278,7 +290,7 @@ fn prove_draws(class: &Class, student: Option<&str>, content: &Content) -> Resul
 
     match problems {
         0 => Ok(()),
-        _ => Err(CliError::usage("not every incident works on this machine, so no handout was written")),
+        _ => Err(CliError::usage("not every incident works on this machine, so nothing was handed out")),
     }
 }
 
@@ -517,6 +529,11 @@ fn print_next_steps(name: &str, class: &Class, book: Option<&Path>) {
     say!("  edit         {} (every key has a comment)", folder.join(folder::ASSIGNMENT).display());
     say!("  add students {} (as exported by your course system)", folder.join("roster.csv").display());
     say!("  verify it    swarmlab class verify {}{labs}", quoted(folder));
+    if folder.join(EXAM).exists() {
+        say!("  set its time {}", folder.join(EXAM).display());
+        say!("  rehearse it  sudo swarmlab class open --host {}{labs} --rehearse STUDENT", quoted(folder));
+        return say!("  run it       sudo swarmlab class open --host {}{labs}", quoted(folder));
+    }
     say!("  hand it out  swarmlab class handout {}{labs}", quoted(folder));
     say!("  grade it     swarmlab grade {}", quoted(&folder.join("submissions")));
 }

@@ -33,6 +33,7 @@ pub fn run(args: Args) -> ExitCode {
     let mut findings = check();
     if is_fine(&findings) {
         findings.extend(lab_cluster::trial::run());
+        findings.extend((!crate::IN_PAGE).then(lab_host::capacity::finding));
     }
     let ok = is_fine(&findings);
 

@@ -247,6 +247,11 @@ fn shell(args: &Args, marker: &Marker, item: &str, node: Option<&str>, content: 
         return Err(CliError::usage(format!("no node `{node}`{}", suggestion(&node, &known))));
     }
 
+    if class.folder.join(lab_runner::assignment::EXAM).exists() {
+        eprintln!("Starting a copy of the cluster as {student} left it. Nothing that you do there changes the mark.");
+        return lab_host::visit(class, &student, &id, &node);
+    }
+
     super::grade::check_machine(args.trusted)?;
     let engine = engine::by_name("embedded")?;
     interrupt::watch();

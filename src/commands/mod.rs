@@ -231,3 +231,8 @@ fn dispatch(command: Command) -> ExitCode {
         Command::ManPages(args) => manual::man_pages(&args, Cli::command()),
     }
 }
+
+/// Parses the value of a flag that takes a length of time.
+fn duration(text: &str) -> Result<std::time::Duration, &'static str> {
+    lab::parse_duration(text).ok_or("expected a number with a unit, such as 30s")
+}

@@ -37,6 +37,7 @@ mod forward;
 mod frozen;
 mod homework;
 mod host;
+mod hosted;
 mod hostile;
 mod housekeeping;
 mod image;

@@ -11,6 +11,7 @@ const EXIT_INTERRUPTED: i32 = 130;
 
 static WATCHER: Once = Once::new();
 static STOPPING: AtomicBool = AtomicBool::new(false);
+static HAS_STOOD_DOWN: AtomicBool = AtomicBool::new(false);
 /// The explanation that is printed when the process is interrupted.
 static EXIT_MESSAGE: Mutex<&str> = Mutex::new("the cluster is being removed");
 static CURRENT: Mutex<Option<Arc<dyn Cluster>>> = Mutex::new(None);
@@ -64,9 +65,17 @@ pub fn watch() {
     });
 }
 
+/// Leaves later signals to the caller, which has installed handlers of its own.
+pub fn stand_down() {
+    HAS_STOOD_DOWN.store(true, Ordering::SeqCst);
+}
+
 fn exit_on_signal() {
     let Ok(runtime) = crate::engine::runtime() else { return };
     runtime.block_on(await_signal());
+    if HAS_STOOD_DOWN.load(Ordering::SeqCst) {
+        return;
+    }
     STOPPING.store(true, Ordering::SeqCst);
 
     // Print with `writeln!` and ignore errors. `eprintln!` would panic if stderr is closed, and this thread would never

@@ -12,6 +12,7 @@ pub mod daemon;
 pub mod daemon_startup;
 pub mod ending;
 pub mod hand;
+pub mod hosted;
 mod incident;
 pub mod journal;
 pub mod lifecycle;

@@ -67,6 +67,17 @@ pub fn list() -> Result<Vec<Item>, CliError> {
     add("handouts", Kind::Work, "homework that you opened in the page", find(&own, &["handouts"]), is_running);
     add("class", Kind::Work, "the live class that you teach", find(&own, &["class"]), false);
 
+    for (name, path) in entries(&own.join("hosted")) {
+        let is_open = fs::File::open(&path).is_ok_and(|dir| dir.try_lock_shared().is_err());
+        add(
+            &format!("hosted-{name}"),
+            Kind::Work,
+            "a class that you host, with its students' labs",
+            vec![path],
+            is_open,
+        );
+    }
+
     let cache = lab_sandbox::cache_dir().unwrap_or_default();
     let own_images = format!("images-{}", nix::unistd::geteuid());
     add("images", Kind::Cache, "images that you pulled or loaded", find(&cache, &["images", &own_images]), is_running);
@@ -156,6 +167,7 @@ pub fn remove_directories() -> Result<Vec<PathBuf>, CliError> {
         let _ = fs::remove_file(own.join(lock));
     }
 
-    let directories = [own.join("labs"), own.join("discarded"), own].into_iter().chain(lab_sandbox::cache_dir());
+    let directories =
+        [own.join("labs"), own.join("discarded"), own.join("hosted"), own].into_iter().chain(lab_sandbox::cache_dir());
     Ok(directories.filter(|directory| fs::remove_dir(directory).is_err() && directory.exists()).collect())
 }

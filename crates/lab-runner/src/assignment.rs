@@ -16,6 +16,8 @@ use crate::error::CliError;
 use crate::folder::ASSIGNMENT;
 use crate::tasks::{Tasks, in_folder};
 
+/// The file that makes an assignment an exam. Its answers are judged on the students' own clusters, and never replayed.
+pub const EXAM: &str = "exam.toml";
 /// The names that a roster may have, unless `assignment.toml` gives another.
 const ROSTERS: [&str; 6] = ["roster.csv", "roster.xlsx", "roster.xls", "roster.tsv", "roster.txt", "roster.ods"];
 

@@ -19,6 +19,7 @@ pub mod fixtures;
 pub mod folder;
 pub mod incidents;
 pub mod listener;
+pub mod live;
 pub mod outline;
 pub mod output;
 pub mod paths;

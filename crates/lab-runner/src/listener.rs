@@ -43,6 +43,8 @@ pub async fn connections<F: Future<Output = ()> + Send + 'static>(
             continue;
         };
 
+        // Keystrokes and short replies mustn't wait for more to send.
+        let _ = stream.set_nodelay(true);
         let served = serve(stream, from);
         tokio::spawn(async move {
             served.await;

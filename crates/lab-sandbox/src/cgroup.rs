@@ -24,7 +24,7 @@ pub struct Hierarchy {
     /// The mount options, such as `memory` or `name=systemd`. Empty for v2.
     pub options: String,
     /// The mount point.
-    mount: PathBuf,
+    pub mount: PathBuf,
     /// This process's cgroup in the hierarchy.
     current: PathBuf,
 }

@@ -45,6 +45,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
     match (args.first().and_then(|mode| mode.to_str()), dir) {
         (Some("guard"), Some(dir)) => guard(&dir),
         (Some("scope"), Some(dir)) => exit_code(delegation::exec_guard(&dir)),
+        (Some("seat"), Some(dir)) if args.len() > 3 => crate::seat::main(&dir, &args[2], &args[3..]),
         (Some("check-scope"), None) => exit_code(delegation::check_scope().map(drop)),
         (Some("machine"), Some(socket_dir)) => share::machine(&socket_dir),
         (Some(mode @ ("probe" | "quick-probe")), Some(dir)) => probe::main(&dir, mode == "probe"),

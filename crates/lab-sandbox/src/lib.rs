@@ -61,6 +61,8 @@ mod protocol;
 mod restart;
 mod root;
 mod saved_copy;
+pub mod seat;
+pub mod seat_disk;
 pub mod service;
 mod service_connection;
 mod service_manager;
@@ -96,6 +98,7 @@ pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::{DAEMON_STATE, HOST_DIR, HOST_FILES, IMAGE_LAYERS, NODE_MARKER, NODE_STATE};
 pub use service_connection::ServiceConnection;
+pub use tree_copy::copy_tree;
 
 /// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -17,6 +17,7 @@ const MARKING: &str = "marking/";
 static PAGE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
 /// The book's files, by path.
+#[derive(Default)]
 pub struct Files(BTreeMap<String, Bytes>);
 
 impl Files {
@@ -29,6 +30,31 @@ impl Files {
         }
         files.extend(front_end().map(|(path, text)| (format!("{LIVE}/{path}"), Bytes::from_static(text.as_bytes()))));
         Ok(Self(files))
+    }
+
+    /// Tells the pages that they belong to a hosted class.
+    #[must_use]
+    pub fn hosted(mut self) -> Self {
+        for (_, page) in self.0.iter_mut().filter(|(path, _)| path.ends_with(".html")) {
+            *page = String::from_utf8_lossy(page).replacen("<html", "<html data-hosted", 1).into();
+        }
+        self
+    }
+
+    /// Leaves only the workbench, on a first page without its text.
+    #[must_use]
+    pub fn without_book(mut self) -> Self {
+        let is_asset =
+            |path: &str| [".css", ".woff2"].iter().any(|end| path.ends_with(end)) || path.starts_with("favicon");
+        let is_script = |path: &str| path.ends_with(".js") && !path.starts_with("search") && !path.starts_with("toc");
+        let first = String::from_utf8_lossy(&self.0.remove("index.html").unwrap_or_default()).into_owned();
+        self.0.retain(|path, _| path.starts_with(&format!("{LIVE}/")) || is_asset(path) || is_script(path));
+
+        if let Some(((head, _), (_, tail))) = first.split_once("<main>").zip(first.rsplit_once("</main>")) {
+            let head = head.replacen("<html", "<html data-without-book", 1);
+            self.0.insert("index.html".to_owned(), format!("{head}<main></main>{tail}").into());
+        }
+        self
     }
 
     /// Returns the marking page.

@@ -13,11 +13,13 @@
 //! The front end, in `page`, consists of ES modules that need no build step. `state.js` holds its one state, which includes
 //! a copy of the board, and each directory renders a part of the page from it: `workbench` the frame, `terminal`, `editor`
 //! and `picture` its panes, `text` the additions to the book's own markup, `homework` a handout, and `practice` an
-//! incident. `marking` is the teacher's page, which shares the connection, the controls and the terminal.
+//! incident. `seat.js` adds what a hosted class needs. `marking` is the teacher's page, which shares the connection, the controls and the terminal.
 //!
 //! The online book has the same pages, but runs the lab in an emulated machine. `page/online` runs and saves
 //! it, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
 //! [serial line](serve_line).
+//!
+//! In a hosted class, each student has a [`seat`] that runs the same workbench.
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
@@ -39,9 +41,10 @@ mod prompt;
 mod requests;
 mod run_command;
 mod scrollback;
+pub mod seat;
 mod serial;
 mod server;
-mod site;
+pub mod site;
 mod stack_file;
 mod state;
 mod terminals;
@@ -51,11 +54,13 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use lab_learner::hosted::Visitor;
 use tokio::net::TcpListener;
 
 pub use files::Files;
 pub use hosts::AllowedHosts;
 pub use picture::{Figures, check as check_picture};
+pub use ports::{is_own_origin, token as ports_token};
 use server::Served;
 use state::AppState;
 pub use state::Source;
@@ -72,7 +77,7 @@ pub fn listen(address: IpAddr, port: Option<u16>) -> std::io::Result<TcpListener
 
 /// Serves a book and its labs under the path `/KEY/`, forever.
 pub async fn serve(listener: TcpListener, hosts: AllowedHosts, files: Files, source: Source, key: String) {
-    let app = open(source);
+    let app = open(source, None);
     server::serve(listener, Arc::new(Served::new(files, app, key, hosts))).await;
 }
 
@@ -80,15 +85,15 @@ pub async fn serve(listener: TcpListener, hosts: AllowedHosts, files: Files, sou
 /// browser page that emulates this machine.
 pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     let line = serial::open(line)?;
-    let app = open(source);
+    let app = open(source, None);
     serial::await_page(&line).await?;
-    server::serve_page(line, &app, &picture::PictureThread::spawn(&app), None).await;
+    server::serve_page(line, &app, &picture::PictureThread::spawn(&app), None, Visitor::Student).await;
     Ok(())
 }
 
-fn open(source: Source) -> Arc<AppState> {
+fn open(source: Source, seat: Option<seat::Seat>) -> Arc<AppState> {
     let (wake_poller, woken) = std::sync::mpsc::channel();
-    let app = AppState::new(source, wake_poller);
+    let app = AppState::new(source, seat, wake_poller);
     let polled = Arc::clone(&app);
     std::thread::spawn(move || poller::run(&polled, &woken));
     app

@@ -70,7 +70,7 @@ enum Request {
 /// Serves the page under the path `/KEY/`, forever.
 pub async fn serve(listener: TcpListener, key: String, backend: Arc<dyn Backend>) {
     let site = Arc::new(Site {
-        files: Files::for_marking(),
+        files: Files::for_marking().into(),
         key,
         hosts: AllowedHosts { is_public: false, names: Vec::new() },
     });

@@ -101,6 +101,8 @@ pub enum ClientMessage {
     Submit { handout: String, student: String, attempts: Vec<String> },
     /// Saves the answer to a written question, or the message to the teacher.
     WriteAnswer { handout: String, question: String, text: String },
+    /// Ends an exam before its time is up.
+    Finish,
     /// Returns the file that `Submit` packed, in Base64.
     Download { handout: String },
 

@@ -34,6 +34,9 @@ pub const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum size of a response that is shown inside the online book.
 pub const MAX_PREVIEW_MIB: usize = 1;
 
+/// The board's entry for the token.
+pub const TOKEN: &str = "picture:token";
+
 /// The policy of a response under the book's host name. It must never include `allow-same-origin`.
 const SANDBOX: &str = "sandbox allow-scripts allow-forms";
 /// The headers that pass under the book's host name. Others, such as cookies and `Clear-Site-Data`, apply to the whole host.
@@ -55,7 +58,6 @@ pub type Body = BoxBody<Bytes, hyper::Error>;
 /// The proxy.
 pub struct Ports {
     app: Arc<AppState>,
-    token: String,
     permits: Arc<Semaphore>,
 }
 
@@ -94,12 +96,24 @@ impl PortError {
     }
 }
 
+/// Returns the token that ends the labels of the ports of a server with this access key.
+pub fn token(key: &str) -> String {
+    lab_runner::digest::key(&[b"published ports", key.as_bytes()])
+}
+
+/// Returns whether a host name is one that a port may have to itself.
+pub fn is_own_origin(host: &str) -> bool {
+    host.split(':').next().is_some_and(|name| name.ends_with(".localhost"))
+}
+
 impl Ports {
-    /// Creates the proxy, and gives pages its token as the board's `picture:token`.
+    /// Creates the proxy, and gives pages its token.
     pub fn new(app: &Arc<AppState>, key: &str) -> Self {
-        let token = lab_runner::digest::key(&[b"published ports", key.as_bytes()]);
-        app.show("picture:token", token.clone().into());
-        Self { app: Arc::clone(app), token, permits: Arc::new(Semaphore::new(MAX_REQUESTS)) }
+        // A seat gets its token from the host.
+        if app.seat.is_none() {
+            app.show(TOKEN, token(key).into());
+        }
+        Self { app: Arc::clone(app), permits: Arc::new(Semaphore::new(MAX_REQUESTS)) }
     }
 
     /// Returns the port that a request names, if it has the right token. `is_book_host` says whether the book is served
@@ -113,7 +127,7 @@ impl Ports {
             (host.split(':').next()?.strip_suffix(".localhost")?, path)
         };
 
-        let (place, _) = label.rsplit_once('-').filter(|(_, token)| *token == self.token)?;
+        let (place, _) = label.rsplit_once('-').filter(|(_, token)| self.app.board().get(TOKEN) == token)?;
         let (port, node) = place.split_once('-')?;
         Some(Target {
             port: port.parse().ok()?,

@@ -29,10 +29,13 @@ use crate::requests;
 use crate::site::{self, MAX_CONNECTIONS, Site, text};
 use crate::state::AppState;
 use crate::terminals::Sent;
+use lab_learner::hosted::Visitor;
 use lab_runner::listener;
 
 /// The maximum size of a message from the browser, in bytes. It is large enough for a work file as a JSON string.
 const MAX_MESSAGE_BYTES: usize = 2 * lab_learner::work::MAX_JSON_BYTES;
+/// The same in a seat, where the largest is a file from the editor.
+const MAX_HOSTED_MESSAGE_BYTES: usize = 2 << 20;
 /// The interval within which updates are batched.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 /// The interval between pings. Proxies close a connection that stays idle, often after a minute.
@@ -53,32 +56,46 @@ impl Served {
             picture: PictureThread::spawn(&app),
             ports: Ports::new(&app, &key),
             app,
-            site: Site { files, key, hosts },
+            site: Site { files: files.into(), key, hosts },
         }
+    }
+
+    /// Like [`new`](Self::new), for a seat. Its host serves the files, and has checked each request's host name.
+    pub fn behind_host(app: Arc<AppState>) -> Self {
+        // No path starts with this key, so only the ports answer.
+        Self::new(Files::default(), app, "/".to_owned(), AllowedHosts { is_public: false, names: Vec::new() })
+    }
+
+    /// Serves a page whose WebSocket handshake is done.
+    pub async fn serve_page(&self, connection: impl Connection, visitor: Visitor) {
+        serve_page(connection, &self.app, &self.picture, Some(PING_INTERVAL), visitor).await;
     }
 }
 
 /// Accepts and serves connections forever.
 pub async fn serve(listener: TcpListener, served: Arc<Served>) {
-    let on_connection = |stream, _| {
+    listener::connections(listener, MAX_CONNECTIONS, |stream, _| connection(served.clone(), stream)).await;
+}
+
+/// Serves the HTTP requests of one connection.
+pub async fn connection(served: Arc<Served>, stream: impl Connection + Send + 'static) {
+    let respond = move |request| {
         let served = served.clone();
-        site::connection(stream, move |request| {
-            let served = served.clone();
-            async move { Ok(dispatch(&served, request).await) }
-        })
+        async move { Ok(dispatch(&served, request).await) }
     };
-    listener::connections(listener, MAX_CONNECTIONS, on_connection).await;
+    site::connection(stream, respond).await;
 }
 
 async fn serve_socket(served: Arc<Served>, upgrade: OnUpgrade) {
     let Ok(upgraded) = upgrade.await else { return };
-    serve_page(TokioIo::new(upgraded), &served.app, &served.picture, Some(PING_INTERVAL)).await;
+    served.serve_page(TokioIo::new(upgraded), Visitor::Student).await;
 }
 
 /// Passes a request to a published port or to the book.
 async fn dispatch(served: &Arc<Served>, request: Request<Incoming>) -> Response<Either<Full<Bytes>, ports::Body>> {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let Some(target) = served.ports.target(host, served.site.hosts.has_host(host), request.uri()) else {
+    let is_book_host = served.site.hosts.has_host(host) || (served.app.seat.is_some() && !ports::is_own_origin(host));
+    let Some(target) = served.ports.target(host, is_book_host, request.uri()) else {
         let on_socket = |upgrade| drop(tokio::spawn(serve_socket(served.clone(), upgrade)));
         return site::answer(&served.site, request, on_socket).map(Either::Left);
     };
@@ -96,15 +113,16 @@ pub async fn serve_page(
     app: &Arc<AppState>,
     picture: &PictureThread,
     ping_after: Option<Duration>,
+    visitor: Visitor,
 ) {
-    let config =
-        WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
+    let limit = Some(if app.seat.is_some() { MAX_HOSTED_MESSAGE_BYTES } else { MAX_MESSAGE_BYTES });
+    let config = WebSocketConfig::default().max_message_size(limit).max_frame_size(limit);
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     app.set_page_connected(true);
     picture.wake();
     // Ignore the error, because browsers often disconnect without a WebSocket close frame. Requests that the page has
     // already sent still run to completion.
-    let _ = message_loop(socket, app, picture, ping_after).await;
+    let _ = message_loop(Page { socket, app, picture, visitor, session: Session::new(app) }, ping_after).await;
     app.set_page_connected(false);
 }
 
@@ -115,13 +133,7 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 type SocketError = tokio_tungstenite::tungstenite::Error;
 
 /// Sends updates to a browser page and handles its requests until it disconnects.
-async fn message_loop(
-    socket: WebSocketStream<impl Connection>,
-    app: &Arc<AppState>,
-    picture: &PictureThread,
-    ping_after: Option<Duration>,
-) -> Result<(), SocketError> {
-    let mut page = Page { socket, app, picture, session: Session::new(app) };
+async fn message_loop(mut page: Page<'_, impl Connection>, ping_after: Option<Duration>) -> Result<(), SocketError> {
     let mut next_batch = Instant::now();
 
     loop {
@@ -185,6 +197,7 @@ struct Page<'a, C> {
     socket: WebSocketStream<C>,
     app: &'a Arc<AppState>,
     picture: &'a PictureThread,
+    visitor: Visitor,
     session: Session,
 }
 
@@ -198,6 +211,18 @@ impl<C: Connection> Page<'_, C> {
                 return self.send(&json!({ "trouble": trouble })).await;
             }
         };
+
+        // A watcher's page would resize the student's terminals. Only its clicks get an explanation.
+        if self.visitor == Visitor::Watcher && !matches!(request.message, ClientMessage::Seen { .. }) {
+            if request.id.is_some() && !matches!(request.message, ClientMessage::SyncNotes { .. }) {
+                requests::reply(&self.session.reply_to, request.id, Err(requests::error::RequestError::OnlyWatching));
+            }
+            return Ok(());
+        }
+        if let Some(Err(refusal)) = self.app.seat.as_ref().map(|seat| seat.permit(&request.message)) {
+            requests::reply(&self.session.reply_to, request.id, Err(refusal));
+            return Ok(());
+        }
 
         match request.message {
             ClientMessage::Seen { terminal, at } => {
@@ -216,7 +241,7 @@ impl<C: Connection> Page<'_, C> {
     }
 
     fn handle_keys(&self, frame: &[u8]) {
-        if let Some((terminal, keys)) = message::typed(frame) {
+        if let Some((terminal, keys)) = message::typed(frame).filter(|_| self.visitor != Visitor::Watcher) {
             self.app.send_input(terminal, keys);
         }
     }

@@ -1,6 +1,7 @@
 //! Serves files and one WebSocket under a secret path prefix, which keeps out other websites and other local users.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::Full;
@@ -12,7 +13,7 @@ use hyper::header::{
 use hyper::upgrade::OnUpgrade;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 
 use crate::files::Files;
@@ -25,21 +26,25 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What is served, and to whom.
 pub struct Site {
-    pub files: Files,
+    /// The pages.
+    pub files: Arc<Files>,
     /// The secret first segment of every path.
     pub key: String,
+    /// The names under which it may be reached.
     pub hosts: AllowedHosts,
 }
 
-type Answer = Response<Full<Bytes>>;
+/// A response that is all in memory.
+pub type Answer = Response<Full<Bytes>>;
 
 /// Serves one connection. An error affects only that client, so it is ignored.
-pub async fn connection<F, B>(stream: TcpStream, respond: impl Fn(Request<Incoming>) -> F)
-where
+pub async fn connection<F, B>(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    respond: impl Fn(Request<Incoming>) -> F,
+) where
     F: Future<Output = Result<Response<B>, Infallible>>,
     B: Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>> + 'static,
 {
-    let _ = stream.set_nodelay(true);
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     let _ = http.serve_connection(TokioIo::new(stream), hyper::service::service_fn(respond)).with_upgrades().await;
@@ -56,12 +61,17 @@ pub fn answer(site: &Site, request: Request<Incoming>, on_socket: impl FnOnce(On
         }
         (false, _) => text(StatusCode::NOT_FOUND, "Not found. Check that you copied the whole URL.\n"),
     };
+    protect(&mut answer);
+    answer
+}
+
+/// Keeps a response out of caches and frames, and its address out of other sites' logs.
+pub fn protect(answer: &mut Answer) {
     let headers = answer.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("frame-ancestors 'none'"));
-    answer
 }
 
 fn route(site: &Site, request: Request<Incoming>, on_socket: impl FnOnce(OnUpgrade)) -> Answer {

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 
 use crate::homework::Library;
 use crate::message::Look;
+use crate::seat::{Exam, Seat};
 use crate::terminals::Terminals;
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::progress_file::{self, ProgressFile};
@@ -33,6 +34,8 @@ pub struct Source {
 pub struct AppState {
     /// The book.
     pub source: Source,
+    /// The seat of a hosted class that the workbench runs in.
+    pub seat: Option<Seat>,
     /// The learner's handouts.
     pub library: Library,
     /// The terminals that are shown in the browser.
@@ -79,12 +82,13 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl AppState {
     /// Creates the state, with no pages connected. `wake_poller` wakes the poller.
-    pub fn new(source: Source, wake_poller: Sender<()>) -> Arc<Self> {
+    pub fn new(source: Source, seat: Option<Seat>, wake_poller: Sender<()>) -> Arc<Self> {
         let changes = watch::Sender::new(());
         let printed = changes.clone();
         Arc::new(Self {
             library: Library::new(source.handout.as_deref()),
             source,
+            seat,
             terminals: Terminals::new(move || printed.send_replace(())),
             running: Mutex::default(),
             lifecycle: Mutex::default(),
@@ -136,7 +140,17 @@ impl AppState {
     /// Like [`ActiveLab::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
     /// reloaded.
     pub fn active(&self) -> Result<ActiveLab, CliError> {
-        self.active_lab_of(ProgressFile::load()?)
+        let progress_file = ProgressFile::load()?;
+        // Whoever could look into the cluster now would see its set-up.
+        if self.exam().is_some() && progress_file.open()?.unfinished {
+            return Err(CliError::usage("The task is still being set up."));
+        }
+        self.active_lab_of(progress_file)
+    }
+
+    /// Returns the exam that the workbench is for.
+    pub fn exam(&self) -> Option<&Exam> {
+        self.seat.as_ref()?.exam()
     }
 
     /// Like [`Self::active`], with progress that the caller has just loaded.
@@ -181,6 +195,7 @@ impl AppState {
 
     /// Sends input to a terminal. Input that contains Enter triggers a poll, because the command may change the lab.
     pub fn send_input(&self, terminal: u32, keys: &[u8]) {
+        self.seat.iter().for_each(|seat| seat.note_input(false));
         self.terminals.send_input(terminal, keys);
         if keys.contains(&b'\r') {
             self.record_action();
@@ -203,7 +218,7 @@ impl AppState {
 
     /// Returns whether pages may act on the learner's machine: open a shell, or pull images with their credentials.
     pub fn is_trusted(&self) -> bool {
-        self.source.named.is_none()
+        self.source.named.is_none() && self.seat.is_none()
     }
 
     /// Removes the entries whose names start with `prefix` from the board.

@@ -32,6 +32,8 @@ pub enum Capability<'a> {
     Cgroups,
     /// A `/tmp` that isn't on overlayfs, so that containers' layers are stored there.
     LocalDisk,
+    /// Permission to attach files to loop devices.
+    LoopDevices,
     /// Permission to enter other users' processes (`CAP_SYS_PTRACE`).
     Ptrace,
 }
@@ -46,6 +48,7 @@ impl<'a> Capability<'a> {
             Self::Tun => "tun",
             Self::Cgroups => "cgroups",
             Self::LocalDisk => "local-disk",
+            Self::LoopDevices => "loop-devices",
             Self::Ptrace => "ptrace",
             Self::DockerCli => "docker-28",
             Self::Program(name) => name,
@@ -78,6 +81,7 @@ impl<'a> Capability<'a> {
             Self::LocalDisk => !machine_check::is_on_overlay("/tmp".as_ref()),
             #[cfg(not(target_os = "linux"))]
             Self::Namespaces | Self::Vxlan | Self::Nftables | Self::Tun | Self::Cgroups | Self::LocalDisk => false,
+            Self::LoopDevices => std::fs::File::open("/dev/loop-control").is_ok(),
             Self::Ptrace => has_capabilities(&own_status(), 1 << 19),
             Self::Root => can_administer(&own_status()),
             Self::DockerCli => has_docker_cli(),
@@ -106,6 +110,7 @@ pub(crate) fn remedy(name: &str) -> String {
         #[cfg(target_os = "linux")]
         "cgroups" => machine_check::Platform::detect().enable_cgroups(),
         "local-disk" => "start the container with --volume /tmp",
+        "loop-devices" => "run `sudo modprobe loop`, or start the container with --privileged",
         "ptrace" => "start the container with --cap-add SYS_PTRACE",
         "ipv6" => "enable IPv6 in the kernel",
         "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",

@@ -14,8 +14,8 @@ use lab_teach::live_class::open::{self, Opened};
 /// Arguments of `swarmlab class open`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Chapter ids, numbers or names (`chapter-3`, `3`), or an assignment folder [default: the enclosing assignment
-    /// folder]
+    /// Chapter ids, numbers or names (`chapter-3`, `3`), an assignment folder, or with --host, `practice` [default: the
+    /// enclosing assignment folder]
     #[arg(value_name = "CHAPTER|FOLDER")]
     what: Vec<String>,
     /// Local address, port, or both to listen on [default: port 7788 on all addresses]
@@ -27,6 +27,8 @@ pub struct Args {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
+    #[command(flatten)]
+    hosting: super::host::Args,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -45,6 +47,9 @@ fn socket_address(text: &str) -> Result<SocketAddr, InvalidAddress> {
 
 /// Runs the class server until the teacher presses Ctrl-C.
 pub fn run(args: &Args, content: &Content) -> Result<(), CliError> {
+    if args.hosting.host {
+        return super::host::run(&args.hosting, &args.what, args.listen, args.fresh, args.format, content);
+    }
     open::run(open::plan(&args.what, content)?, args.listen, args.fresh, &|opened| announce(opened, args.format))
 }
 

@@ -24,7 +24,7 @@ const REHEARSAL: &str = "SWARMLAB_REHEARSAL";
 #[group(multiple = false, conflicts_with_all = ["checks", "answers", "mutate", "step", "only", "repeat"])]
 pub struct PaceArgs {
     /// Instead, wait before every step, which must still go as in the book [default: 30s]
-    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "30s", value_parser = duration)]
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "30s", value_parser = crate::commands::duration)]
     wait: Option<Duration>,
     /// Instead, stop and start the lab before every step, which must pass at once or after the offered repair
     #[arg(long)]
@@ -42,10 +42,6 @@ impl PaceArgs {
         let flagged = self.resume.then_some(Mode::Resume).or(self.sittings.then_some(Mode::Sittings));
         self.wait.map(Mode::Wait).or(flagged).or(self.walk.map(Mode::Walk))
     }
-}
-
-fn duration(text: &str) -> Result<Duration, &'static str> {
-    lab::parse_duration(text).ok_or("expected a number with a unit, such as 30s")
 }
 
 /// Rehearses one chapter, if [`run`] has started this process for that.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 use serde_json::{Value, json};
 
 use super::help::{Call, Why};
@@ -30,12 +30,20 @@ const KEY: [(&str, &str, &str); 6] = [
 impl Room {
     /// Renders the teacher's web page. `join` is the command that students type to join the class.
     pub fn page(&self, join: &str, now: i64) -> String {
+        let join =
+            html! { p.join { "Students type " code id="join" { (join) } " " button id="copy" hidden { "copy" } } };
+        self.page_with(&render(join), "", "", now)
+    }
+
+    /// Like [`page`](Self::page), with other HTML in the header, `more` at the end, and a style sheet for both. None of these is
+    /// escaped. A button with `data-post` posts to that path, after asking any question in its `data-confirm`.
+    pub fn page_with(&self, header: &str, more: &str, style: &str, now: i64) -> String {
         let names = self.names();
         let body = html! {
             header {
                 h1 { (self.plan.title) }
                 ul.facts id="facts" { (facts(self)) }
-                p.join { "Students type " code id="join" { (join) } " " button id="copy" hidden { "copy" } }
+                (PreEscaped(header))
                 p.tools hidden { label { input id="board" type="checkbox"; " hide names, for the projector" } }
                 p id="trouble" role="alert" {}
                 p id="news" role="status" {}
@@ -66,9 +74,10 @@ impl Room {
                     }
                     details { summary { "Step titles" } div id="steps" { (step_table(self)) } }
                 }
+                (PreEscaped(more))
             }
         };
-        live_page(&self.plan.title, STYLE, include_str!("room.js"), &render(body))
+        live_page(&self.plan.title, &format!("{STYLE}{style}"), include_str!("room.js"), &render(body))
     }
 
     /// Returns what an open web page needs to catch up from version `since` of the room's state: the whole summary, and

@@ -60,12 +60,12 @@ async function follow() {
 }
 
 document.addEventListener("click", async (event) => {
-  const number = event.target.dataset.helped;
-  if (!number) return;
-  await fetch(address + "helped/" + number, { method: "POST" }).catch(() => {});
+  const { helped, post = helped && "helped/" + helped, confirm: question } = event.target.dataset;
+  if (!post || (question && !confirm(question))) return;
+  await fetch(address + post, { method: "POST" }).catch(() => {});
   ask();
 });
-at("copy").addEventListener("click", async () => {
+at("copy")?.addEventListener("click", async () => {
   await navigator.clipboard.writeText(at("join").textContent);
   at("copy").textContent = "copied";
 });
@@ -75,7 +75,7 @@ at("board").addEventListener("change", () => {
 });
 find.addEventListener("input", arrange);
 order.addEventListener("change", arrange);
-at("copy").hidden = !navigator.clipboard;
+if (at("copy")) at("copy").hidden = !navigator.clipboard;
 for (const hidden of document.querySelectorAll(".tools, .find")) hidden.hidden = false;
 // Scroll to the busiest step, which may be out of view on a narrow screen.
 const busiest = [...at("head").querySelectorAll(".bar")].find((bar) => bar.textContent && bar.style.getPropertyValue("--n").trim() === "1.00");

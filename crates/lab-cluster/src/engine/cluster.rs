@@ -24,7 +24,7 @@ use crate::background;
 use crate::machine;
 use lab_images::gateway;
 use lab_sandbox::disks::{self, DiskStore};
-use lab_sandbox::{Budget, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, Supervisor, state};
+use lab_sandbox::{Budget, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, Supervisor, seat, state};
 
 /// The information that [`attach`] needs. It is written to the state directory once the cluster is up.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -165,7 +165,7 @@ pub fn boot(
         resume: saved_on_disks.is_some(),
         persistent: spec.persistent,
         disks: dir,
-        budget: spec.strict.then_some(Budget::STRICT),
+        budget: spec.strict.then_some(Budget::STRICT).or(seat::is_inside().then_some(seat::LAB)),
         share: None,
     };
     let saved = match &spec.snapshot {

@@ -76,6 +76,10 @@ impl Client {
 
     /// Sends a message to the server and returns its reply.
     pub fn send(&self, message: &ClientMessage, timeout: Duration) -> Result<Reply, ClassError> {
+        // A seat has no network. Its workbench reports for it.
+        if lab_sandbox::seat::is_inside() {
+            return Ok(Reply::default());
+        }
         let text = serde_json::to_vec(message).map_err(|error| ClassError::Setup(error.into()))?;
         self.request(Method::POST, "/student", text, timeout)
     }

@@ -35,19 +35,23 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Sends the student's state to the class server. Lowers the student's hand if the reply says that the teacher has
 /// helped them.
 pub fn report(client: &Client, message: &ClientMessage, timeout: Duration) -> Result<(), ClassError> {
-    let reply = client.send(message, timeout)?;
-    let was_helped = |student: &Student| (1..=reply.helped).contains(&student.hand());
+    lower_answered_hand(client.send(message, timeout)?.helped);
+    Ok(())
+}
+
+/// Lowers the student's hand if the teacher has answered the request with the number `helped`, or a later one.
+pub fn lower_answered_hand(helped: u32) {
+    let was_helped = |student: &Student| (1..=helped).contains(&student.hand());
     if ProgressFile::load().is_ok_and(|progress_file| progress_file.student(now()).is_some_and(was_helped)) {
         let lowered = ProgressFile::edit(|progress_file| {
             if let Some(student) = progress_file.student_mut().filter(|student| was_helped(student)) {
-                student.helped(reply.helped);
+                student.helped(helped);
             }
         });
         if let Err(error) = lowered {
             eprintln!("{error}");
         }
     }
-    Ok(())
 }
 
 /// Reports to the class server whenever the student's state changes, and periodically as a heartbeat. The lab daemon

@@ -18,6 +18,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 
+pub(crate) use control_socket::allowed as is_allowed_on_node;
+
 use crate::active_lab::ActiveLab;
 use crate::active_lab::homework::Notes;
 use crate::daemon_startup::signal_readiness;
@@ -56,8 +58,10 @@ fn run(dir: &Path) -> Result<(), CliError> {
     }
     signal_readiness().map_err(CliError::io("cannot report that the lab daemon is ready"))?;
 
-    let followed = active.clone();
-    std::thread::spawn(move || crate::class::follow(&followed));
+    if !lab_sandbox::seat::is_inside() {
+        let followed = active.clone();
+        std::thread::spawn(move || crate::class::follow(&followed));
+    }
 
     let Content::Assignment(folder) = active.content.clone() else {
         watcher::follow_in_background(active, Background { before_poll: &|_| {}, every: None });

@@ -90,6 +90,19 @@ pub struct Shard {
     count: usize,
 }
 
+impl Shard {
+    /// Returns whether this part has the student with an id. That doesn't depend on who else there is.
+    pub fn has(self, student: &str) -> bool {
+        let number = usize::from_str_radix(&key(&[student.as_bytes()])[..7], 16).unwrap_or_default();
+        number % self.count == self.number - 1
+    }
+
+    /// Returns a name for files, such as `1of2`.
+    pub fn name(self) -> String {
+        format!("{}of{}", self.number, self.count)
+    }
+}
+
 /// The error from parsing a [`Shard`].
 #[derive(Debug, thiserror::Error)]
 #[error("expected I/N with I from 1 to N, such as 2/4")]
@@ -215,6 +228,11 @@ impl Examined {
         engine: &dyn Engine,
         content: &Content,
     ) -> Result<Fresh, CliError> {
+        // The host has stored an exam's verdicts, which a replay must not replace.
+        if class.folder.join(lab_runner::assignment::EXAM).exists() {
+            return Ok(Fresh::new());
+        }
+
         let mut labs = LabHashes::default();
         let attempts: Vec<_> = self.counted().into_iter().map(|index| self.attempt(class, index, &mut labs)).collect();
 

@@ -86,12 +86,7 @@ async fn run_server(
     resumed: bool,
     announce: &dyn Fn(&Opened),
 ) -> Result<(), CliError> {
-    let (listen, listeners) = bind(saved.listen).await.map_err(|error| {
-        CliError::usage(format!(
-            "cannot listen on {}: {error}; choose another port or local address with `--listen`",
-            saved.listen
-        ))
-    })?;
+    let (listen, listeners) = bind(saved.listen).await?;
     saved.listen = listen;
 
     let reached = reachable_addresses(listen);
@@ -123,20 +118,25 @@ async fn run_server(
 }
 
 /// Listens on `requested`, and returns the address that was bound, with all listeners.
-async fn bind(requested: SocketAddr) -> std::io::Result<(SocketAddr, Vec<TcpListener>)> {
-    let listener = TcpListener::bind(requested).await?;
-    let bound = listener.local_addr()?;
+pub async fn bind(requested: SocketAddr) -> Result<(SocketAddr, Vec<TcpListener>), CliError> {
+    let failed = |error| {
+        CliError::usage(format!(
+            "cannot listen on {requested}: {error}; choose another port or local address with `--listen`"
+        ))
+    };
+    let listener = TcpListener::bind(requested).await.map_err(failed)?;
+    let bound = listener.local_addr().map_err(failed)?;
     let mut listeners = vec![listener];
 
     // Also listen on loopback, which is the only address at which the teacher's web page is served without TLS.
     if !bound.ip().is_unspecified() && !bound.ip().is_loopback() {
-        listeners.push(TcpListener::bind((Ipv4Addr::LOCALHOST, bound.port())).await?);
+        listeners.push(TcpListener::bind((Ipv4Addr::LOCALHOST, bound.port())).await.map_err(failed)?);
     }
     Ok((bound, listeners))
 }
 
 /// Returns the addresses at which students may reach a server that listens on `listen`, best first.
-fn reachable_addresses(listen: SocketAddr) -> Vec<SocketAddr> {
+pub fn reachable_addresses(listen: SocketAddr) -> Vec<SocketAddr> {
     let ip = listen.ip();
     let mut reached = if ip.is_unspecified() { addresses::local_addresses() } else { vec![ip] };
     if reached.is_empty() {

@@ -85,7 +85,6 @@ pub async fn serve(listener: TcpListener, tls: TlsAcceptor, class: Arc<Class>) {
 }
 
 async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, class: Arc<Class>) -> io::Result<()> {
-    stream.set_nodelay(true)?;
     let mut first = [0];
     timeout(READ_TIMEOUT, stream.peek(&mut first)).await??;
 

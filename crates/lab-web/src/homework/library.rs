@@ -94,6 +94,11 @@ impl Library {
         Some(Assigned { handout: key_of(&active.homework()?.folder), exercise: active.name().to_owned() })
     }
 
+    /// Returns an exercise of the handout that the server was started in.
+    pub fn assigned(&self, exercise: &str) -> Option<Assigned> {
+        Some(Assigned { handout: key_of(self.started_in.as_ref()?), exercise: exercise.to_owned() })
+    }
+
     /// Returns the title of a lab's exercise, or else of its chapter.
     pub fn title_of(&self, active: &ActiveLab) -> String {
         active.exercise().map_or(&active.lab.title, |exercise| &exercise.title).clone()

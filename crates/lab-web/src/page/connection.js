@@ -2,7 +2,7 @@
 // starts at the first request unless it's resumed.
 
 import { Machine } from "./online/machine.js";
-import { IS_ONLINE } from "./site.js";
+import { IS_HOSTED, IS_ONLINE } from "./site.js";
 import { ask, state, update } from "./state.js";
 
 /**
@@ -17,7 +17,9 @@ const HIDDEN_TIMEOUT_MS = 20000;
 const MIN_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 2000;
 const OUTPUT_HEADER_BYTES = 13;
-export const NOT_CONNECTED = "swarmlab serve isn't responding. Check that it's still running.";
+export const NOT_CONNECTED = IS_HOSTED
+  ? "Reconnecting to your teacher's machine. Your saved work is safe."
+  : "swarmlab serve isn't responding. Check that it's still running.";
 
 /** @type {WebSocket | Machine | null} */
 let socket = null;

@@ -6,6 +6,7 @@ import { mountHomework } from "./homework/view.js";
 import { keepOwnEntries, reportPosition } from "./lab.js";
 import { mountOnlineBook } from "./online/book.js";
 import { mountPractice } from "./practice/view.js";
+import { mountSeat } from "./seat.js";
 import { IS_ONLINE } from "./site.js";
 import { onUpdate, update } from "./state.js";
 import { mountSync } from "./sync.js";
@@ -32,6 +33,7 @@ mountFigures();
 mountQuiz();
 mountSidebar();
 mountSync();
+mountSeat();
 update({});
 
 connect({

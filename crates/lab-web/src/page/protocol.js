@@ -112,12 +112,17 @@
  *
  * @typedef {{ chapters: object, files: object, left_out: string[] }} Work What can be exported (`lab_learner::work`).
  *
+ * @typedef {object} Seat The student's seat in a hosted class (seat/mod.rs).
+ * @property {string} name
+ * @property {boolean} isWatched
+ * @property {{ secondsLeft: number, recorded: string[] } | null} exam With the exercises that have been judged.
+ *
  * @typedef {{
  *   lab?: Lab, activity?: string, progress?: Progress, course?: Course, terminals?: TerminalInfo[], trouble?: string,
  *   picture?: import("./picture/view.js").Picture,
  *   handouts?: { key: string, title: string }[], handout?: Handout | { key: string, error: string }, handIn?: HandIn,
  *   practice?: Practice | { error: string }, orders?: { confirmed: number, failed: number },
- *   class?: { title: string, name: string, handUp: boolean },
+ *   class?: { title: string, name: string, handUp: boolean }, seat?: Seat, paused?: string,
  *   [run: `run:${string}`]: Run | undefined,
  *   [latest: `latest:${string}`]: Latest | undefined,
  *   [notes: `notes:${string}`]: string[] | undefined,

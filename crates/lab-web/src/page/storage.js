@@ -1,10 +1,12 @@
 // What the browser remembers: the layout, unsaved files and quiz results. docs/formats.md lists the entries.
 
-import { IS_ONLINE, ROOT } from "./site.js";
+import { IS_HOSTED, IS_ONLINE, ROOT } from "./site.js";
 
 // Books on one host differ in their paths. The path of `swarmlab serve` is its access key, which mustn't be stored.
 export const BOOK = IS_ONLINE ? ROOT.pathname : document.querySelector(".menu-title")?.textContent;
-const PREFIX = `swarmlab/1/${BOOK}/`;
+// The students of a hosted class may share a browser. Their seats store their work, and the start of the key tells them apart.
+const PREFIX = `swarmlab/1/${BOOK}${IS_HOSTED ? ROOT.pathname.slice(0, 5) : ""}/`;
+const STORAGE = IS_HOSTED ? "sessionStorage" : "localStorage";
 
 /**
  * Reads an entry. A missing field, or one of the wrong type, gets its default.
@@ -15,7 +17,7 @@ const PREFIX = `swarmlab/1/${BOOK}/`;
  */
 export function recall(name, defaults) {
   try {
-    const stored = { ...JSON.parse(localStorage.getItem(PREFIX + name) ?? "{}") };
+    const stored = { ...JSON.parse(window[STORAGE].getItem(PREFIX + name) ?? "{}") };
     const invalid = Object.entries(defaults).filter(([key, value]) => typeof stored[key] !== typeof value);
     return { ...stored, ...Object.fromEntries(invalid) };
   } catch {
@@ -30,7 +32,7 @@ export function recall(name, defaults) {
  */
 export function remember(name, value) {
   try {
-    localStorage.setItem(PREFIX + name, JSON.stringify(value));
+    window[STORAGE].setItem(PREFIX + name, JSON.stringify(value));
     return true;
   } catch {
     return false;

@@ -32,6 +32,19 @@ pub enum RequestError {
     Outdated,
     #[error("Your teacher has turned off {0} for this assignment.")]
     TurnedOff(&'static str),
+    #[error("That isn't possible on your teacher's machine.")]
+    NotHosted,
+    #[error("That isn't possible during the exam.")]
+    NotInExam,
+    #[error("You're only watching. To take part, use Open on your page.")]
+    OnlyWatching,
+    #[error("The exam is over.")]
+    ExamIsOver,
+    /// The reason could give the task's cause away, so only the teacher gets it.
+    #[error("The task couldn't be set up. Try again, or raise your hand.")]
+    NotSetUp,
+    #[error("This page has too many requests running. Wait until they have finished.")]
+    TooManyRequests,
     #[error("Your teacher can't see that yet, but swarmlab keeps trying: {0}")]
     NotReported(#[source] ClassError),
     #[error("You have left the class, but your data couldn't be deleted from it: {0}")]

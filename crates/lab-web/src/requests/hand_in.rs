@@ -29,7 +29,13 @@ pub fn import(app: &AppState, name: &str, base64: &str) -> Result<String> {
 /// Writes an answer into the sheet, once `submit` has finished with it.
 pub fn write_answer(app: &AppState, key: &str, question: &str, text: &str) -> Result {
     let _replay = REPLAY.lock();
-    lab_learner::submit::write_answer(&app.library.open(key)?.folder, question, text)?;
+    let folder = &app.library.open(key)?.folder;
+    lab_learner::submit::write_answer(folder, question, text)?;
+
+    // The page calls the answer saved, and an exam can't be repeated after a loss of power.
+    for path in [&folder.join(classroom::sheet::FILE), folder] {
+        fs::File::open(path).and_then(|file| file.sync_all()).map_err(CliError::io("cannot save the answer"))?;
+    }
     app.wake();
     Ok(())
 }

@@ -85,7 +85,26 @@ pub fn practise(app: &Arc<AppState>, code: Option<&str>, level: Option<u8>, area
 /// Stops the open lab.
 pub fn stop(app: &Arc<AppState>) -> Result {
     let _lifecycle = lock(&app.lifecycle);
-    change(app, "Stopping the lab…", &mut swarmlab("stop")).map(drop)
+    halt(app)
+}
+
+/// Like [`stop`], for a caller that holds [`AppState::lifecycle`]. An exam's task is judged first.
+pub fn halt(app: &Arc<AppState>) -> Result {
+    if let Some((exam, active)) = app.exam().and_then(|exam| Some((exam, running(app)?))) {
+        let _preparing = app.prepare("Recording your cluster's state…");
+        exam.leave(&active)?;
+    }
+    let _preparing = app.prepare("Stopping the lab…");
+    subcommand::run(&mut swarmlab("stop"), |_| {})
+}
+
+/// Resumes the lab that was open last, unless one is running.
+pub fn resume(app: &Arc<AppState>) -> Result {
+    let _lifecycle = lock(&app.lifecycle);
+    if running(app).is_some() {
+        return Ok(());
+    }
+    change(app, "Resuming the lab…", &mut swarmlab("start")).map(drop)
 }
 
 /// Undoes an exercise.
@@ -132,7 +151,7 @@ pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result
 
     let _preparing = app.prepare("Starting the lab…");
     if other.is_some() {
-        subcommand::run(&mut swarmlab("stop"), |_| {})?;
+        halt(app)?;
     }
     change(app, "Starting the lab…", command.envs(target.yes.then_some((AGREED, "1")))).map(drop)
 }
@@ -163,11 +182,18 @@ fn name_book(app: &AppState, command: &mut Command) -> Result {
 /// Runs a subcommand that changes the lab, and returns its messages about the learner's files.
 fn change(app: &Arc<AppState>, activity: &str, command: &mut Command) -> Result<Vec<String>> {
     let _preparing = app.prepare(activity);
+    let _turn = app.seat.as_ref().map(|seat| seat.take_turn(app)).transpose()?;
+    app.show("activity", activity.into());
+
     let mut notes = Vec::new();
     subcommand::run(command, |line| match line.strip_prefix(NOTE) {
         Some(note) => notes.push(note.to_owned()),
-        None => app.show("activity", line.into()),
+        None if app.exam().is_none() => app.show("activity", line.into()),
+        None => {}
     })?;
+    if let Some(exam) = app.exam() {
+        exam.note_start(&app.active()?)?;
+    }
     Ok(notes)
 }
 

@@ -2,18 +2,19 @@
 
 mod class;
 mod commands;
-mod error;
+pub mod error;
 mod exercises;
 mod hand_in;
-mod labs;
+pub mod labs;
 mod preview;
 mod shells;
-mod subcommand;
+pub mod subcommand;
 mod work;
 
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::message::{ClientMessage, Envelope};
@@ -22,15 +23,23 @@ use crate::state::AppState;
 use error::{RequestError, Result};
 use lab_learner::{page_notes, text_file};
 
+/// Limits the requests that run at a time, each of which has a thread.
+static RUNNING: Semaphore = Semaphore::const_new(64);
+
 /// Handles a request without blocking, and sends its reply to `replies`.
 pub fn handle(app: &Arc<AppState>, Envelope { id, message }: Envelope, replies: &UnboundedSender<Value>) {
     // These are quick, and their order matters.
     let is_immediate =
         matches!(message, ClientMessage::Look(_) | ClientMessage::Terminal { .. } | ClientMessage::Size { .. });
 
+    let Ok(permit) = RUNNING.try_acquire() else { return reply(replies, id, Err(RequestError::TooManyRequests)) };
     let app = Arc::clone(app);
     let replies = replies.clone();
-    let work = move || reply(&replies, id, carry_out(&app, message));
+    let work = move || {
+        let _permit = permit;
+        let result = carry_out(&app, message).map_err(|error| keep_secret(&app, error));
+        reply(&replies, id, result);
+    };
     if is_immediate {
         work();
     } else {
@@ -38,7 +47,19 @@ pub fn handle(app: &Arc<AppState>, Envelope { id, message }: Envelope, replies: 
     }
 }
 
-fn reply(replies: &UnboundedSender<Value>, id: Option<u64>, result: Result<Value>) {
+/// In an exam, logs what a subcommand said, and gives the student only the fact that it failed.
+fn keep_secret(app: &AppState, error: RequestError) -> RequestError {
+    match error {
+        RequestError::Failed(reason) if app.exam().is_some() => {
+            eprintln!("swarmlab: {reason}");
+            RequestError::NotSetUp
+        }
+        error => error,
+    }
+}
+
+/// Sends the result of a request to its page.
+pub fn reply(replies: &UnboundedSender<Value>, id: Option<u64>, result: Result<Value>) {
     let mut reply = match result {
         Ok(_) if id.is_none() => return,
         Ok(value) => json!({ "value": value }),
@@ -84,6 +105,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
             hand_in::write_answer(app, &handout, &question, &text)?
         }
         ClientMessage::Submit { handout, student, attempts } => hand_in::submit(app, &handout, &student, &attempts)?,
+        ClientMessage::Finish => app.exam().ok_or(RequestError::Outdated)?.finish()?,
         ClientMessage::JoinClass { target, address, name } => class::join(app, &target, &address, &name)?,
         ClientMessage::LeaveClass => class::leave(app)?,
         ClientMessage::Hand { up } => class::set_hand(app, up)?,

@@ -38,12 +38,16 @@ pub fn open(app: &Arc<AppState>, name: &str, size: (u16, u16)) {
 
 fn shell(app: &AppState, name: &str, size: (u16, u16)) -> std::result::Result<Opened, OpenError> {
     let opened = match name {
+        LAB_NODE if app.seat.is_some() => Opened::on_host(lab_learner::hosted::prompt::command(), size),
         LAB_NODE if !app.is_trusted() => return Err(OpenError::UntrustedBook),
         LAB_NODE => Opened::on_host(host_shell::shell(&ProgressFile::tools_dir()?), size),
         node => {
             let mut environment = host_shell::environment();
             environment.push((lab_cluster::editor::PAGE_VARIABLE.to_owned(), "1".to_owned()));
-            Opened::on_node(app.active()?.cluster()?.open_shell(node, size, &environment)?)
+            let shell = app.active()?.cluster()?.open_shell(node, size, &environment)?;
+            // An exam's set-up may have begun in between.
+            app.active()?;
+            Opened::on_node(shell)
         }
     };
     opened.map_err(OpenError::Io)

@@ -4,11 +4,12 @@ import { html, nothing, render } from "lit-html";
 import { unsafeHTML } from "lit-html/directives/unsafe-html.js";
 import { machine, perform } from "../connection.js";
 import { IS_HOMEWORK, handoutKey, isOpen, openHandout, resumeLab, startLab, targetOf } from "../lab.js";
-import { IS_ONLINE } from "../site.js";
+import { IS_HOSTED, IS_ONLINE } from "../site.js";
 import { ask, onUpdate, state } from "../state.js";
 import { showNewTerminal } from "../terminal/shells.js";
 import { checkButton, checkResult, dropStaleVerdict, resetButton, unavailableView, verdictView } from "../text/exercise.js";
 import { button, findAll, message } from "../widgets.js";
+import { finishTaskButton, finishView, rulesView } from "./exam.js";
 import { handInView } from "./hand-in.js";
 import { acceptDrops, handoutUrl, uploadView } from "./upload.js";
 import { writtenView } from "./written.js";
@@ -55,6 +56,10 @@ function emptyView() {
 
 /** @returns {View} */
 function othersView() {
+  if (IS_HOSTED) {
+    return nothing;
+  }
+
   const others = (state.board.handouts ?? []).filter(({ key }) => key !== handoutKey());
   const links = others.map(({ key, title }) => html`<li><a href=${handoutUrl(key)}>${title}</a></li>`);
   return html`${links.length ? html`<ul>${links}</ul>` : nothing} ${uploadView()}`;
@@ -66,6 +71,13 @@ function othersView() {
  */
 function handoutView(handout) {
   const { title, due, lateRule, text, exercises } = handout;
+  const work = html`${unsafeHTML(text)}
+    ${exercises.map((exercise, index) => exerciseView(handout, exercise, index + 1))}
+    ${writtenView(handout)}`;
+  if (state.board.seat?.exam) {
+    return html`<h1>${title}</h1> ${rulesView()} ${work} ${finishView(handout)}`;
+  }
+
   return html`<h1>${title}</h1>
     <div class="card">
       ${due ? html`<p><strong>Due ${due}.</strong> ${lateRule}</p>` : nothing}
@@ -73,12 +85,8 @@ function handoutView(handout) {
         What you type and save on its nodes is recorded as your answer. When you're done,
         <a href="#hand-in">hand in your work</a>.</p>
     </div>
-    ${unsafeHTML(text)}
-    ${exercises.map((exercise, index) => exerciseView(handout, exercise, index + 1))}
-    ${writtenView(handout)}
-    ${handInView(handout)}
-    <h2>Other assignments</h2>
-    ${othersView()}`;
+    ${work} ${handInView(handout)}
+    ${IS_HOSTED ? nothing : html`<h2>Other assignments</h2>`} ${othersView()}`;
 }
 
 /**
@@ -90,20 +98,22 @@ function handoutView(handout) {
 function exerciseView(handout, exercise, number) {
   const { id, title, points, task, hints, hintsLeft, solved, started, unavailable } = exercise;
   const address = { ...targetOf(handout, exercise), step: exercise.step };
-  const unsolved = started ? "started" : "";
+  const exam = state.board.seat?.exam;
+  const isRecorded = exam?.recorded.includes(id) && !isOpen(address);
+  const unsolved = isRecorded ? "finished" : started && "started";
 
   return html`<section class="lab-step lab-exercise" id="exercise-${id}" data-state=${solved ? "done" : "open"}>
     <div class="lab-head">
-      <span class="lab-kind">Exercise ${number} of ${handout.exercises.length}</span>
+      <span class="lab-kind">${exam ? "Task" : "Exercise"} ${number} of ${handout.exercises.length}</span>
       <span class="lab-title" role="heading" aria-level="2">${unsafeHTML(title)}</span>
       <span class="lab-points">${points} ${points === "1" ? "point" : "points"}</span>
-      <span class="wb-badge" role="status">${solved ? "✓ solved" : unsolved}</span>
+      <span class="wb-badge" role="status">${solved ? "✓ solved" : unsolved || ""}</span>
     </div>
     ${unavailable ? unavailableView(address, UNAVAILABLE, unavailable, true) : nothing}
     ${unsafeHTML(task)}
     <div class="lab-foot">
       <div class="wb-actions">${actionsView(handout, exercise, address)}</div>
-      ${verdictView(address, solved)} ${unrecordedView(exercise, address)} ${checksView(exercise, address)}
+      ${verdictView(address, solved)} ${exam ? nothing : unrecordedView(exercise, address)} ${checksView(exercise, address)}
       <div aria-live="polite">${hints.map((hint, index) => html`<details class="lab-hint" open>
         <summary>Hint ${index + 1} of ${hints.length + hintsLeft}${handout.hintCost ? ` (costs ${handout.hintCost}%)` : ""}</summary>
         <p>${unsafeHTML(hint)}</p>
@@ -129,7 +139,8 @@ function actionsView(handout, exercise, address) {
   }
 
   const hint = button("Hint", () => takeHint(address, hints.length + 1, handout.hintCost), { busy: !hintsLeft });
-  return html`${checks.length ? checkButton(address) : nothing} ${hints.length + hintsLeft ? hint : nothing} ${resetButton(address)}`;
+  return html`${checks.length ? checkButton(address) : nothing} ${hints.length + hintsLeft ? hint : nothing} ${resetButton(address)}
+    ${state.board.seat?.exam ? finishTaskButton() : nothing}`;
 }
 
 /**
@@ -139,7 +150,8 @@ function actionsView(handout, exercise, address) {
  */
 function checksView({ checks, solved }, address) {
   if (!checks.length) {
-    return html`<div class="lab-checks">This exercise is checked only when your teacher grades it.</div>`;
+    const text = state.board.seat?.exam ? "You won't see a verdict during the exam." : "This exercise is checked only when your teacher grades it.";
+    return html`<div class="lab-checks">${text}</div>`;
   }
 
   const items = checks.map((words, index) => {

@@ -2,7 +2,7 @@
 
 import { html, nothing } from "lit-html";
 import { unsafeHTML } from "lit-html/directives/unsafe-html.js";
-import { request } from "../connection.js";
+import { NOT_CONNECTED, request } from "../connection.js";
 import { update } from "../state.js";
 
 /** @import { Handout } from "../protocol.js" */
@@ -10,11 +10,14 @@ import { update } from "../state.js";
 
 const MESSAGE = "message";
 const SAVE_DELAY_MS = 600;
+const RETRY_DELAY_MS = 1000;
 /** `classroom::sheet::prose::MAX_CHARS` */
 const MAX_CHARS = 20000;
 
 /** @type {Map<string, { handout: string, question: string, text: string }>} By question. */
 const unsaved = new Map();
+/** @type {Set<string>} The questions that have been answered in this page. */
+const edited = new Set();
 let saving = Promise.resolve(true);
 let timer = 0;
 
@@ -52,15 +55,27 @@ export function saveWritten() {
 async function saveAll() {
   for (const [question, answer] of unsaved) {
     const { error } = await request({ do: "write-answer", ...answer });
+    if (error === NOT_CONNECTED) {
+      saveAfter(RETRY_DELAY_MS);
+    }
     if (error) {
       update({ error });
       return false;
     }
     if (unsaved.get(question) === answer) {
       unsaved.delete(question);
+      update({});
     }
   }
   return true;
+}
+
+/** @param {number} delay A pending save isn't put off, so that whoever types until time is up loses at most this much. */
+function saveAfter(delay) {
+  timer ||= window.setTimeout(() => {
+    timer = 0;
+    saveWritten();
+  }, delay);
 }
 
 /**
@@ -74,10 +89,14 @@ function box(handout, question, label, saved) {
   /** @param {Event & { currentTarget: HTMLTextAreaElement }} event */
   const onInput = ({ currentTarget }) => {
     unsaved.set(question, { handout, question, text: currentTarget.value });
-    window.clearTimeout(timer);
-    timer = window.setTimeout(saveWritten, SAVE_DELAY_MS);
+    edited.add(question);
+    saveAfter(SAVE_DELAY_MS);
+    update({});
   };
+  const status = unsaved.has(question) ? "Not saved yet" : "Saved";
+
   // mdBook would turn the page at an arrow key.
   return html`<textarea class="wb-written" name=${question} aria-label=${label} rows=${question === MESSAGE ? 2 : 5} maxlength=${MAX_CHARS}
-    .defaultValue=${saved} @input=${onInput} @keydown=${(/** @type {Event} */ event) => event.stopPropagation()}></textarea>`;
+    .defaultValue=${saved} @input=${onInput} @keydown=${(/** @type {Event} */ event) => event.stopPropagation()}></textarea>
+    <p class="wb-saved">${edited.has(question) || saved ? status : nothing}</p>`;
 }

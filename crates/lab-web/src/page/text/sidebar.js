@@ -2,7 +2,7 @@
 
 import { html, nothing, render } from "lit-html";
 import { IS_HOMEWORK } from "../lab.js";
-import { IS_ONLINE, ROOT } from "../site.js";
+import { IS_HOSTED, IS_ONLINE, ROOT } from "../site.js";
 import { onUpdate, state, update } from "../state.js";
 import { button, findAll, slot } from "../widgets.js";
 import { workButton } from "../work/dialog.js";
@@ -62,7 +62,13 @@ function courseScore() {
 
 /** @returns {View} */
 function courseView() {
-  const { course, class: joined } = state.board;
+  const { course, class: joined, seat, handouts } = state.board;
+  const homework = html`<a class="wb-button" href=${new URL("?homework", ROOT)}>${seat?.exam ? "Back to the exam" : "Homework"}</a>`;
+  if (seat?.exam) {
+    return html`<div class="wb-course"><div class="wb-actions">${homework}</div></div>`;
+  }
+
+  const joining = button(joined ? "Your class" : "Join a class", () => update(IS_ONLINE ? { notice: NO_CLASS } : { joining: {} }));
   const { finished, required, label } = courseScore();
   const earned = Object.values(course?.chapters ?? {}).reduce((sum, score) => sum + (score?.earned ?? 0), 0);
 
@@ -71,9 +77,7 @@ function courseView() {
     <progress aria-label="Course" max=${required || 1} value=${finished}></progress>
     ${course?.resume ? resumeView(course.resume) : nothing}
     <div class="wb-actions">
-      <a class="wb-button" href=${new URL("?homework", ROOT)}>Homework</a>
-      ${button(joined ? "Your class" : "Join a class", () => update(IS_ONLINE ? { notice: NO_CLASS } : { joining: {} }))}
-      ${workButton()}
+      ${IS_HOSTED && !handouts?.length ? nothing : homework} ${IS_HOSTED ? nothing : joining} ${workButton()}
     </div>
   </div>`;
 }

@@ -5,7 +5,7 @@ import { machine } from "../connection.js";
 import { discardMachine } from "../online/book.js";
 import { serviceWorker } from "../online/edition.js";
 import { evictionWarning, requestPersistence } from "../online/eviction.js";
-import { IS_ONLINE } from "../site.js";
+import { IS_HOSTED, IS_ONLINE } from "../site.js";
 import { ask, state, update } from "../state.js";
 import { remember } from "../storage.js";
 import { button } from "../widgets.js";
@@ -27,7 +27,7 @@ export function workDialog() {
   return html`<h2>Your work</h2>
     ${IS_ONLINE ? storageView(state.workDialog) : nothing}
     ${row(button("Export", closing(exportWork), { primary: true }), "Download your progress, quiz results, homework and the files in /root on the nodes.")}
-    ${row(button("Import", () => document.getElementById("wb-import")?.click()), "Continue from a file that a browser or an installed swarmlab exported.")}
+    ${IS_HOSTED ? nothing : row(button("Import", () => document.getElementById("wb-import")?.click()), "Continue from a file that a browser or an installed swarmlab exported.")}
     <input id="wb-import" type="file" accept=".json" hidden @change=${onChosen}>
     ${IS_ONLINE ? row(button("Rebuild", closing(rebuild)), "Replace a lab that no longer responds. Keeps your progress and files.") : nothing}
     ${IS_ONLINE ? row(button("Start over", closing(startOver)), "Erase all of your work on this book.") : nothing}

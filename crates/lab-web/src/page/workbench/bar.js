@@ -15,19 +15,29 @@ import { hideWorkbench } from "./layout.js";
 
 /** @returns {{ kind: "on" | "off" | "preparing" | "lost", text: string }} */
 export function labStatus() {
-  const { lab, activity } = state.board;
+  const { lab, activity, paused } = state.board;
   if (state.connection === "lost") {
     return { kind: "lost", text: NOT_CONNECTED };
   }
   if (state.loading || lab?.state === "preparing") {
     return { kind: "preparing", text: state.loading ?? activity ?? "Preparing the lab…" };
   }
-  return lab?.state === "on" ? { kind: "on", text: `Running: ${lab.title}` } : { kind: "off", text: state.pausedBecause ?? "No lab is running" };
+  if (lab?.state === "on") {
+    return { kind: "on", text: `Running: ${lab.title}` };
+  }
+  return { kind: "off", text: state.pausedBecause ?? paused ?? "No lab is running" };
 }
 
 /** @returns {View} */
 export function barView() {
   const { kind, text } = labStatus();
+  // An exam's tasks are started and finished in its text, and the book's labs are closed.
+  if (state.board.seat?.exam) {
+    return html`<div class="wb-bar">
+      <span class="wb-status" data-kind=${kind} role="status">${text}</span> ${handButton()} ${iconButton("hide", "Hide the workbench", hide)}
+    </div>`;
+  }
+
   const runsOtherLab = kind === "on" && Boolean(CHAPTER || openHandout()) && !isOpen(pageTarget());
   const canStartOver = CHAPTER && !runsOtherLab && (kind === "on" || state.progress?.last);
 

@@ -6,6 +6,7 @@ import { send } from "../connection.js";
 import { editorView } from "../editor/view.js";
 import { previewDialog } from "../online/preview.js";
 import { pictureView } from "../picture/view.js";
+import { seatView } from "../seat.js";
 import { onUpdate, state, update } from "../state.js";
 import { offerCommand, showTerminal } from "../terminal/shells.js";
 import { terminalsView } from "../terminal/view.js";
@@ -101,7 +102,7 @@ function workbenchView() {
   const height = upper === "editor" ? "editorHeight" : "clusterHeight";
 
   return html`<aside class="wb" aria-label="Workbench" ?hidden=${mode() === "closed"}>
-      ${splitter("width", "Width of the workbench")} ${barView()}
+      ${splitter("width", "Width of the workbench")} ${seatView()} ${barView()}
       <p class="wb-unsaved" role="alert" ?hidden=${!state.storageProblem}>${state.storageProblem}</p>
       <div class="wb-panes">
         <div class="wb-pane wb-upper" style="flex-basis: ${state.layout[height]}%" ?hidden=${!isVisible(upper)}>
@@ -144,6 +145,7 @@ function launcherView() {
   if (NARROW.matches) {
     const panes = /** @type {const} */ (["terminal", "cluster", "editor"]);
     return html`<nav class="wb-switcher" aria-label="Views">
+      ${mode() === "closed" ? seatView() : nothing}
       <p class="wb-status" data-kind=${kind} ?hidden=${mode() !== "closed" || kind === "on" || kind === "off"}>${text}</p>
       ${button("Text", showText, { pressed: mode() === "closed" })}
       ${panes.map((pane) => button(TITLES[pane], () => showPane(pane), { pressed: mode() === pane }))}
@@ -151,7 +153,7 @@ function launcherView() {
   }
 
   return html`<nav class="wb-launcher" aria-label="Views" data-kind=${kind} ?hidden=${mode() !== "closed"}>
-    ${button("Workbench", showTerminal, { title: "Alt+L" })}
+    ${mode() === "closed" ? seatView() : nothing} ${button("Workbench", showTerminal, { title: "Alt+L" })}
   </nav>`;
 }
 
