@@ -122,7 +122,8 @@ fn the_api_server_accepts_the_manifests() {
 
     // What `swarmlab class ci --for kubernetes` writes.
     let jobs = std::fs::read_to_string(root.join("../lab-teach/src/grader/ci/kubernetes.yaml")).unwrap();
-    for manifests in all.into_iter().chain([jobs.replace("@SHARDS@", "3")]) {
+    let hosting = std::fs::read_to_string(root.join("../../packaging/hosting/class-kubernetes.yaml")).unwrap();
+    for manifests in all.into_iter().chain([jobs.replace("@SHARDS@", "3"), hosting]) {
         let output = create(&manifests);
         assert!(output.status.success(), "{}\n{manifests}", String::from_utf8_lossy(&output.stderr));
     }

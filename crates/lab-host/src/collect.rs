@@ -34,7 +34,7 @@ pub fn collect(folder: &Path, content: &Content, dir: &Path, seats: &[(Student, 
         let record = Record::read(&seat.dir)?.with_open_task_in_doubt(&seat.dir, &edition);
         let sheet = record.sheet(&seat.dir, &class.assignment, &edition);
 
-        let path = sheets.join(student.file_name()).with_extension("md");
+        let path = sheets.join(format!("exam-{}.md", seat.name));
         versioned_file::replace(&path, sheet.as_bytes()).map_err(CliError::io("cannot write an exam's sheet"))?;
         records.insert(&student.id, record);
     }

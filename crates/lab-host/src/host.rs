@@ -31,6 +31,8 @@ const MAX_PAGES: usize = 8;
 const MAX_BROWSERS: usize = 10;
 /// How long a seat that has failed stays off.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
+/// For how long a page that waits for the exam counts as open after it has asked. A tab in the background asks once a minute.
+const WAITING_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// A hosted class.
 pub struct Host {
@@ -73,6 +75,8 @@ pub struct Desk {
     /// Sending on this closes the student's pages.
     hang_up: watch::Sender<()>,
     failed: Option<Instant>,
+    /// When the student's page last asked whether the exam has started.
+    pub asked: Option<Instant>,
     helped: u32,
     /// Whether its exam has a task that still has to be judged.
     has_open_task: bool,
@@ -282,7 +286,8 @@ impl Host {
         }
 
         let progress = desk.status.progress.clone();
-        if had_progress || progress.is_some() {
+        // An exam's cluster runs before its student comes.
+        if state.saved.members[number].has_come && (had_progress || progress.is_some()) {
             state.report(number, progress);
         }
         state.advance_queue();
@@ -345,6 +350,11 @@ impl Host {
 }
 
 impl Desk {
+    /// Returns whether the student has their link open before the exam.
+    pub fn is_waiting(&self) -> bool {
+        self.asked.is_some_and(|asked| asked.elapsed() < WAITING_TIMEOUT)
+    }
+
     /// Reads how far the exam of a seat that is off has come.
     fn recall(&mut self, seat: &Seat) {
         match Record::read(&seat.dir) {

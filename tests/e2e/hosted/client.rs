@@ -207,9 +207,7 @@ impl Student {
         self.say(&json!({ "do": "look", "handout": key }));
         self.awaits("/handout/key", key.clone());
 
-        let address = |one: &Value| {
-            json!({ "chapter": one["chapter"], "handout": key, "exercise": one["id"], "step": one["step"], "instead": true })
-        };
+        let address = |one: &Value| json!({ "chapter": one["chapter"], "handout": key, "exercise": one["id"], "step": one["step"], "instead": true });
         self.at("/handout/exercises").as_array().unwrap().iter().map(address).collect()
     }
 

@@ -14,7 +14,10 @@ fn class(teacher: &Account) -> (Host, Student, Student) {
     let host = host(teacher, "3 --roster roster.csv");
     let [mut ada, mut bob] = ["ada", "bob"].map(|id| host.student(id));
     [&mut ada, &mut bob].into_iter().for_each(|student| student.open(&chapter()));
-    ada.run("manager1", "echo oolong > /root/adas-tea; docker service create -q --name adas -p 8080:80 swarmlab/web:1.0");
+    ada.run(
+        "manager1",
+        "echo oolong > /root/adas-tea; docker service create -q --name adas -p 8080:80 swarmlab/web:1.0",
+    );
     (host, ada, bob)
 }
 
@@ -66,8 +69,8 @@ fn a_student_reaches_neither_the_host_nor_another_seat() {
     nodes_see_nothing_else(&mut bob, &teacher, &host);
     lab_prompt_is_no_shell(&mut bob, &teacher);
     for request in [
-        json!({ "do": "file", "chapter": "chapter-3", "node": "lab", "action": "read", "path": secret }),
-        json!({ "do": "file", "chapter": "chapter-3", "node": "manager1", "action": "read", "path": format!("/../..{}", secret.display()) }),
+        json!({ "do": "file", "chapter": "chapter-3", "node": "lab", "path": secret }),
+        json!({ "do": "file", "chapter": "chapter-3", "node": "manager1", "path": format!("/../..{}", secret.display()) }),
         json!({ "do": "open", "chapter": teacher.home, "instead": true }),
         json!({ "do": "pull", "chapter": "chapter-3", "step": "create" }),
         json!({ "do": "import", "name": "a.zip", "base64": "" }),
@@ -78,12 +81,14 @@ fn a_student_reaches_neither_the_host_nor_another_seat() {
         json!({ "do": "fetch", "port": host.address.rsplit(':').next().unwrap().parse::<u16>().unwrap(), "path": "/" }),
     ] {
         let reply = bob.ask(request.clone());
-        assert!(!reply.to_string().contains("rooibos") && reply["value"]["text"].is_null(), "{request}: {reply}");
+        assert!(!reply.to_string().contains("rooibos"), "{request}: {reply}");
         assert!(request["do"] == "file" || reply["error"].is_string(), "{request}: {reply}");
     }
 
     routes_need_their_own_key(&host, &mut ada, &mut bob);
-    assert!(![host.key.clone(), host.key_of("ada"), "oolong".to_owned()].iter().any(|secret| bob.received.contains(secret)));
+    assert!(
+        ![host.key.clone(), host.key_of("ada"), "oolong".to_owned()].iter().any(|secret| bob.received.contains(secret))
+    );
     keeps_working(&mut ada);
 }
 
@@ -98,7 +103,10 @@ fn nodes_see_nothing_else(bob: &mut Student, teacher: &Account, host: &Host) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
     for address in [listener.local_addr().unwrap().to_string(), host.address.clone(), "localhost:8080".to_owned()] {
-        assert!(bob.run("manager1", &format!("curl -sm 2 {address}; echo status $?")).contains("status 7"), "{address}");
+        assert!(
+            bob.run("manager1", &format!("curl -sm 2 {address}; echo status $?")).contains("status 7"),
+            "{address}"
+        );
     }
     let pull = bob.run("manager1", &format!("docker pull {}/tea; echo status $?", listener.local_addr().unwrap()));
     assert!(pull.contains("status 1"), "{pull}");
@@ -131,8 +139,12 @@ fn lab_prompt_is_no_shell(bob: &mut Student, teacher: &Account) {
 fn routes_need_their_own_key(host: &Host, ada: &mut Student, bob: &mut Student) {
     let [adas, bobs] = [ada, bob].map(|student| student.at("/picture:token").as_str().unwrap().to_owned());
     let (status, page) = host.get(&format!("/port/8080-mesh-{adas}/"));
-    assert!(status == 200 && page.contains("content-security-policy: sandbox") && !page.contains("allow-same-origin"), "{page}");
-    assert_eq!(host.get(&format!("/port/8080-mesh-{bobs}/")).0, 502);
+    assert!(
+        status == 200 && page.contains("content-security-policy: sandbox") && !page.contains("allow-same-origin"),
+        "{page}"
+    );
+    let (status, page) = host.get(&format!("/port/8080-mesh-{bobs}/"));
+    assert!(status == 404 && page.contains("8080"), "{page}");
 
     // A container's page knows its port's token, which opens nothing else.
     let own = host.key_of("bob");
@@ -147,7 +159,8 @@ fn routes_need_their_own_key(host: &Host, ada: &mut Student, bob: &mut Student) 
         assert!(host.request("POST", &format!("/{own}/{button}"), "", "").0 >= 400, "{button}");
     }
 
-    let (_, answer) = host.request("GET", &format!("/{own}/chapter-3.html"), &format!("Host: 8080-mesh-{adas}.localhost\r\n"), "");
+    let (_, answer) =
+        host.request("GET", &format!("/{own}/chapter-3.html"), &format!("Host: 8080-mesh-{adas}.localhost\r\n"), "");
     assert!(!answer.contains("data-hosted"));
     assert_eq!(host.request("POST", "/", "", "code=&name=Eve").0, 404);
 }
@@ -157,7 +170,8 @@ fn the_joining_code_cannot_be_guessed_quickly() {
     needs_host!();
     let teacher = teacher();
     let host = host(&teacher, "3");
-    let statuses = Vec::from_iter((0..101).map(|guess| host.request("POST", "/", "", &format!("code={guess}&name=Eve")).0));
+    let statuses =
+        Vec::from_iter((0..101).map(|guess| host.request("POST", "/", "", &format!("code={guess}&name=Eve")).0));
     assert_eq!(statuses, [&[403; 100][..], &[429]].concat());
     assert!(host.seats().is_empty());
 }

@@ -110,7 +110,9 @@ fn a_teacher_gets_from_a_roster_to_uploaded_marks() {
     teacher.expect("class handout", 2, &["exam"]);
 
     let mut host = host(&teacher, ".");
-    let ids = Vec::from_iter(host.opened["links"].as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap().to_owned()));
+    let ids = Vec::from_iter(
+        host.opened["links"].as_array().unwrap().iter().map(|one| one["id"].as_str().unwrap().to_owned()),
+    );
     let cable = Cable::to(&host);
     let [ada, bob, cy] = [0, 1, 2].map(|at| format!("http://{}/{}", cable.address, host.key_of(&ids[at])));
     let mut browser = Browser::open(&ada);
@@ -119,6 +121,7 @@ fn a_teacher_gets_from_a_roster_to_uploaded_marks() {
     write_note(&mut browser, "hello");
     answer(&mut browser, "It's on the disk.", "Saved");
     browser.screenshot("exam");
+    assert_eq!(browser.value("getComputedStyle(document.querySelector('#mdbook-sidebar-toggle')).display"), "none");
     browser.assert_accessible();
     browser.click_text("main button", "Finish the exam");
     browser.agree("Finish the exam");
@@ -163,6 +166,7 @@ fn start(browser: &mut Browser, host: &Host) {
 
     browser.go(host.opened["page"].as_str().unwrap());
     browser.until_text("#summary", "4 of 4 clusters are ready");
+    browser.until_text("#summary", "1 of 4 students");
     browser.screenshot("exam-ready");
     browser.value("window.confirm = () => true");
     browser.click("#start");
@@ -231,7 +235,7 @@ fn mark_and_publish(browser: &mut Browser, teacher: &Account) {
     browser.click_text("main button", "Download moodle.csv");
     let (rows, _) = csv::read("", &String::from_utf8(browser.downloaded("moodle.csv")).unwrap());
     let grades = Vec::from_iter(rows[1..].iter().map(|row| (row.cells[1].as_str(), row.cells[4].as_str())));
-    assert_eq!(grades, [("Ada Quill", "100"), ("Bob Marsh", "80"), ("Cy Reed", "0")]);
+    assert_eq!(grades, [("Ada Quill", "100"), ("Bob Marsh", "80"), ("Cy Reed", "0"), ("Dan Frost", "0")]);
 }
 
 #[test]
@@ -276,7 +280,7 @@ fn an_incident_is_judged_live_and_its_cause_is_never_sent() {
     }
 
     assert_eq!(host.end(Signal::SIGINT), Some(0));
-    teacher.expect("class table ..", 0, &["ada@example.edu,5,", "bob@example.edu,0,"]);
+    teacher.expect("class table .", 0, &["ada@example.edu,5,", "bob@example.edu,0,"]);
 }
 
 /// Returns what would give a student's tasks away.

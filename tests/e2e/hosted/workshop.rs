@@ -33,7 +33,7 @@ fn a_student_joins_with_the_code_and_the_teacher_watches() {
     browser.switch_tab();
     browser.go(host.opened["page"].as_str().unwrap());
     browser.until_text("#seats", "<b>Ada");
-    browser.until_text("main", "Helped");
+    browser.until_text("main", "Mark as helped");
     browser.screenshot("workshop-dashboard");
     let watch = browser.value("document.querySelector('#seats a').href");
     browser.go(watch.as_str().unwrap());
@@ -137,13 +137,23 @@ fn the_teachers_certificate_is_used() {
     let teacher = teacher();
     let request = "req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out chain.pem -subj /CN=labs.test \
                    -addext subjectAltName=DNS:labs.test";
-    assert!(Command::new("openssl").args(request.split(' ')).current_dir(&teacher.home).output().unwrap().status.success());
+    assert!(
+        Command::new("openssl").args(request.split(' ')).current_dir(&teacher.home).output().unwrap().status.success()
+    );
 
     let options = "3 --roster roster.csv --url https://labs.test --certificate chain.pem --key";
     teacher.expect(&format!("class open --host {options} chain.pem"), 2, &["chain.pem", "key"]);
     let host = host(&teacher, &format!("{options} key.pem"));
     let mut curl = Command::new("curl");
-    curl.args(["-sSL", "--noproxy", "*", "--cacert", "chain.pem", "--connect-to", &format!("labs.test:443:{}", host.address)]);
+    curl.args([
+        "-sSL",
+        "--noproxy",
+        "*",
+        "--cacert",
+        "chain.pem",
+        "--connect-to",
+        &format!("labs.test:443:{}", host.address),
+    ]);
     let page = curl.arg(host.opened["links"][0]["link"].as_str().unwrap()).current_dir(&teacher.home).output().unwrap();
     assert!(String::from_utf8_lossy(&page.stdout).contains("data-hosted"), "{page:?}");
 }

@@ -290,7 +290,9 @@ impl Browser {
 
     /// Saves what Chromium shows as `NAME.png`, if `SWARMLAB_SCREENSHOTS` names a directory for it.
     pub fn screenshot(&mut self, name: &str) {
-        let Some(dir) = std::env::var_os("SWARMLAB_SCREENSHOTS").filter(|_| self.engine == Engine::Chromium) else { return };
+        let Some(dir) = std::env::var_os("SWARMLAB_SCREENSHOTS").filter(|_| self.engine == Engine::Chromium) else {
+            return;
+        };
         let picture = self.call("Page.captureScreenshot", json!({}));
         let bytes = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, picture["data"].as_str().unwrap());
         std::fs::write(Path::new(&dir).join(name).with_extension("png"), bytes.unwrap()).unwrap();

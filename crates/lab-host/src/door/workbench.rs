@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use http_body_util::Either;
 use hyper::body::Incoming;
@@ -39,7 +39,10 @@ impl Door {
         let is_link_itself = rest.is_empty() || (rest == [""] && request.uri().query().is_none() && clock.is_some());
 
         match rest {
-            ["live", "open"] => json(&is_open.into()),
+            ["live", "open"] => {
+                self.host.lock().desks[seat].asked = Some(Instant::now());
+                json(&is_open.into())
+            }
             _ if is_link_itself => redirect(&format!("/{key}/{}", self.host.material.first_page())),
             ["live", ..] if !is_open => text(StatusCode::FORBIDDEN, "The exam isn't running.\n"),
             _ if !is_open => page(pages::student::outside_exam(&self.host, seat, key)),

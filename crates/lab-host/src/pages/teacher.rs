@@ -18,7 +18,7 @@ use lab_learner::progress_file::student::now;
 pub fn dashboard(host: &Host, state: &Live) -> String {
     let [(_, summary), (_, seats)] = parts(host, state);
     let header = html! { (access(host, state)) div id="summary" { (PreEscaped(summary)) } };
-    let more = html! { section.named { h2 { "Seats" } div id="seats" { (PreEscaped(seats)) } } };
+    let more = html! { section.named.seating { h2 { "Seats" } div id="seats" { (PreEscaped(seats)) } } };
     state.saved.room.page_with(&header.into_string(), &more.into_string(), STYLE, now())
 }
 
@@ -66,8 +66,9 @@ fn summary(host: &Host, state: &Live) -> Markup {
                 (running) " of at most " (host.labs) " labs are running."
                 @if waiting > 0 { " " span.flag { (waiting) " waiting for room" } }
             },
-            (Some(exam), _) if state.saved.timer.elapsed_ms.is_none() => p.exam {
+            (Some(exam), _) if state.saved.timer.elapsed_ms.is_none() => p.exam.quiet-room {
                 span { b { (running) " of " (everyone) } " clusters are ready." }
+                span { b { (count(&|seat| state.desks[seat].is_waiting())) " of " (everyone) } " students have their link open." }
                 @if let Some(starts) = exam.starts {
                     @let wait = Duration::try_from(jiff::Timestamp::now().duration_until(starts)).ok();
                     span { "The exam starts " (wait.map_or("once all are".to_owned(), |wait| format!("in {}", minutes(wait)))) "." }
@@ -79,9 +80,9 @@ fn summary(host: &Host, state: &Live) -> Markup {
                 span { (count(&|seat| left(seat).is_some())) " of " (everyone) " are working." }
             },
             (Some(_), None) if count(&|seat| state.is_settled(seat)) < everyone => p.exam { "Time is up. The last clusters are being judged." },
-            (Some(_), None) => p.exam {
-                span { b { "The exam is over." } " Close the class, and run " code { "swarmlab mark" } " in its folder." }
-                @if state.saved.has_debriefs { span { "The debriefs are released." } } @else {
+            (Some(_), None) => p.exam.quiet-room {
+                span { b { "The exam is over." } " Run " code { "swarmlab mark" } " in its folder." }
+                @if state.saved.has_debriefs { span { "The debriefs are released, for as long as the class is open." } } @else {
                     button id="debriefs" data-post="debriefs" data-confirm="Show every student their verdicts and the solutions?" { "Release the debriefs" }
                 }
             },
@@ -97,6 +98,7 @@ fn activity(state: &Live, seat: usize) -> &'static str {
         Some(Clock::Over) if !has_come => "absent",
         Some(Clock::Over) if state.is_settled(seat) => "handed in",
         Some(Clock::Over) => "being judged",
+        Some(Clock::Waiting) if desk.status.is_running && desk.is_waiting() => "ready, and here",
         Some(Clock::Waiting) if desk.status.is_running => "ready",
         _ if state.position(seat).is_some() => "in the queue",
         _ if desk.status.ticket.is_some() && !desk.status.is_running => "preparing",

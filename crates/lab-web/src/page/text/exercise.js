@@ -28,7 +28,7 @@ export function checkButton(address) {
  */
 export function resetButton(address) {
   const busy = state.board.lab?.state === "preparing";
-  return button("Start here", () => confirmReset(address), { busy, title: "Return the lab to the start of this exercise" });
+  return button(state.board.seat?.exam ? "Undo my work" : "Start here", () => confirmReset(address), { busy, title: "Return the lab to the start of this exercise" });
 }
 
 /**
@@ -182,7 +182,8 @@ async function check(address) {
 /** @param {StepAddress} address */
 async function confirmReset(address) {
   const warning = "This undoes your work on the exercise and takes back its points, so that you can solve it again. If that needs a new cluster, it gets the book's solutions to the earlier exercises instead of yours. You keep your other points and your files in /root.";
-  if (await ask(warning, "Undo the exercise")) {
+  const inExam = "This returns the cluster to the start of the task. Your clock keeps running.";
+  if (await ask(state.board.seat?.exam ? inExam : warning, "Undo the exercise")) {
     reset(address);
   }
 }
