@@ -179,11 +179,21 @@ fn execute(args: &Args) -> Result<(), CliError> {
         Command::Undo { decision } => vec![marker.undo(decision)?],
     };
 
+    let marked = Vec::from_iter(decisions.iter().map(|decision| marker.attempt_for(&decision.subject)));
     marker.refresh(&content)?;
-    for decision in &decisions {
+    for (decision, marked) in decisions.iter().zip(marked) {
         let end =
             if matches!(command, Command::Undo { .. }) { "undone".into() } else { format!("decision {}", decision.id) };
         say!("{}: {decision} ({end}).{}", decision.subject, totals(&marker, &decision.subject));
+        let attempts = marked.zip(marker.attempt_for(&decision.subject)).filter(|(marked, now)| marked != now);
+        if let Some((marked, now)) = attempts.filter(|_| !matches!(command, Command::Undo { .. })) {
+            say!(
+                "That was for attempt {marked}. Now attempt {now} counts, so {} names its answer. To correct this mark, first run \
+                 `swarmlab mark undo {}`.",
+                decision.subject,
+                decision.id
+            );
+        }
         let is_excuse = matches!(decision.subject, Subject::Excuse(_));
         if let Some(excuse) =
             decision.subject.student().and_then(|student| marker.excuse_of(student)).filter(|_| !is_excuse)

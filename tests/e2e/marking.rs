@@ -75,6 +75,18 @@ fn a_gradebook_of_version_2_keeps_its_marks_and_what_was_published() {
 }
 
 #[test]
+fn the_teacher_is_told_when_a_mark_makes_another_attempt_count() {
+    needs!(Namespaces);
+    let teacher = teacher(false);
+    for (download, written, points) in [("first", "The disk.", "1"), ("second", "The node's disk.", "0")] {
+        teacher.write(format!("hw/{download}/ada.md"), sheet("ada", "hello", written));
+        teacher.expect(&format!("grade {download} --trusted"), 1, &[]);
+        let said = teacher.expect(&format!("mark give {points} ada/why"), 0, &[]);
+        assert_eq!(said.contains("That was for attempt 2. Now attempt 1 counts"), download == "second", "{said}");
+    }
+}
+
+#[test]
 fn a_check_that_the_teacher_tightens_is_no_question_about_each_student() {
     needs!(Namespaces);
     let teacher = teacher(false);

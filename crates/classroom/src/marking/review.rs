@@ -211,8 +211,12 @@ impl Evidence {
         if decisions.is_empty() {
             let outdated =
                 holding(others).into_iter().rfind(|one| one.ruling.points().is_some() && !one.seen.contains(&work));
+            let own = self.submissions_of(&grade.student.id);
+            let has_unreadable = own.iter().any(|at| self.intake.submissions[*at].sheet.is_none());
+            let advice =
+                if has_unreadable { ". One file can't be graded; if it doesn't belong here, withdraw it" } else { "" };
             return outdated.map_or(Outcome::Undecided, |one| {
-                Outcome::Open(Topic::Changed, format!("the work has changed since {one}"))
+                Outcome::Open(Topic::Changed, format!("the work has changed since {one}{advice}"))
             });
         }
 

@@ -57,15 +57,27 @@ impl Previous {
     pub fn publication(&self, known: &[Publication]) -> Option<Publication> {
         let students = self.given.clone().filter(|given| known.is_empty() && !given.is_empty())?;
         let time = crate::due::sortable(jiff::Timestamp::UNIX_EPOCH);
-        Some(Publication { time, author: String::new(), file: String::new(), edition: None, students })
+        Some(Publication {
+            time,
+            author: String::new(),
+            file: String::new(),
+            edition: None,
+            students,
+            replaced: BTreeMap::new(),
+        })
     }
 
     /// Returns all that was written for each student. Releases up to 0.4.0 recorded that only in their results.
     pub(crate) fn given(&self, publications: &[Publication]) -> BTreeMap<String, Given> {
         let points = self.grades.iter().map(|grade| (&grade.student, grade.points));
         let mut given = self.given.clone().unwrap_or_else(|| unrecorded(points));
-        for (id, written) in publications.iter().flat_map(|publication| &publication.students) {
-            given.entry(id.clone()).or_default().add(written);
+        for publication in publications {
+            for (id, replaced) in &publication.replaced {
+                given.entry(id.clone()).or_default().remove(replaced);
+            }
+            for (id, written) in &publication.students {
+                given.entry(id.clone()).or_default().add(written);
+            }
         }
         given
     }
@@ -89,6 +101,9 @@ pub struct Publication {
     #[serde(default)]
     pub edition: Option<String>,
     pub(super) students: BTreeMap<String, Given>,
+    /// The grades of earlier files that a later one has replaced, as the export showed. If one returns, a person has entered it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) replaced: BTreeMap<String, Given>,
 }
 
 /// What was written for one student, in one file or in several.
@@ -112,6 +127,17 @@ impl Given {
         self.grades.extend(&other.grades);
         self.excused |= other.excused;
         self.comments.extend(other.comments.clone());
+    }
+
+    /// Removes the grades and the excuse that `other` has.
+    pub fn remove(&mut self, other: &Self) {
+        self.grades.retain(|grade| !other.grades.contains(grade));
+        self.excused &= !other.excused;
+    }
+
+    /// Returns the grades and the excuse that this has, and `other` lacks.
+    pub fn without(&self, other: &Self) -> Self {
+        Self { grades: &self.grades - &other.grades, excused: self.excused && !other.excused, ..Self::default() }
     }
 
     /// Returns the comment that replaces `current`, and records it: what a person wrote, followed by `report`.

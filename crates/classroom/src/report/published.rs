@@ -98,14 +98,25 @@ impl<'a> Comparison<'a> {
         let lines = self.file.lines.iter().filter(|(id, line)| line.written != Given::default() && is_new(id, line));
         let students = BTreeMap::from_iter(lines.map(|(id, line)| (id.clone(), line.written.clone())));
 
+        let replaced = self.file.lines.iter().filter_map(|(id, line)| Some((id.clone(), self.replaced(id, line)?)));
+        let replaced = BTreeMap::from_iter(replaced);
+
         let author = crate::files::shown(author);
-        (!students.is_empty()).then(|| Publication {
+        (!students.is_empty() || !replaced.is_empty()).then(|| Publication {
             time: sortable(now),
             author,
             file: self.file.name.into(),
             edition: edition.map(str::to_owned),
             students,
+            replaced,
         })
+    }
+
+    /// Returns a student's earlier grades, if the export shows that the last one has arrived.
+    fn replaced(&self, id: &str, line: &Line) -> Option<Given> {
+        let (last, is_pending) = self.earlier.get(id)?.last()?;
+        let has_arrived = !is_pending && cells(last).any(|cell| cell == exported(line));
+        Some(line.earlier.without(last)).filter(|replaced| has_arrived && *replaced != Given::default())
     }
 
     /// Lists the differences in the roster's order. `enrolled` is the number of students in the roster.

@@ -92,21 +92,31 @@ pub(super) struct Line {
     pub is_locked: bool,
     /// Whether theirs stays although it differs, because it's locked or a person entered it.
     pub is_kept: bool,
+    /// Whether the file should excuse the student.
+    pub is_excused: bool,
+    /// What earlier files had.
+    pub earlier: Given,
     /// What the file has.
     pub written: Given,
 }
 
 impl GradeFile {
     /// Returns the students who keep another grade than swarmlab's, each with that grade and swarmlab's.
-    fn kept(&self) -> impl Iterator<Item = (&str, &str, Points)> {
-        let kept = self.lines.iter().filter(|(_, line)| line.is_kept);
-        kept.filter_map(|(id, line)| Some((&**id, if line.is_locked { "locked" } else { &line.theirs }, line.ours?)))
+    fn kept(&self) -> impl Iterator<Item = (&str, &str, String)> {
+        self.lines.iter().filter(|(_, line)| line.is_kept).filter_map(|(id, line)| {
+            let ours = if line.is_excused { EXCUSED.to_owned() } else { line.ours?.to_string() };
+            Some((&**id, if line.is_locked { "locked" } else { &line.theirs }, ours))
+        })
     }
 
     /// Returns a concern for each grade that the file leaves as a person set it.
     pub(crate) fn concerns(&self) -> impl Iterator<Item = Concern> {
         self.kept().map(|(id, theirs, ours)| {
-            let keep = if theirs == EXCUSED { "excuse the student" } else { "give the total that it stands for" };
+            let keep = match (theirs, &*ours) {
+                (EXCUSED, _) => "excuse the student",
+                (_, EXCUSED) => "undo the excuse and give the total that it stands for",
+                _ => "give the total that it stands for",
+            };
             let why = format!(
                 "the course system's grade is `{theirs}`, and swarmlab's is {ours} on that scale. Accept to replace it, or \
                  {keep} to keep it"
@@ -236,18 +246,17 @@ impl<'a> Export<'a> {
         line.theirs = if is_status || current == "-" { String::new() } else { crate::files::shown(current) };
         line.ours = grade.points.map(|points| self.scaled(grade, points, maximum));
         line.is_locked = state.is_locked;
-
-        if system == Some(System::Canvas) {
-            line.written.excused = self.results.excused.contains(id) && current != "N/A";
-            if line.written.excused || current == "N/A" {
-                return line.written.excused.then(|| EXCUSED.to_owned());
-            }
+        line.is_excused = system == Some(System::Canvas) && self.results.excused.contains(id);
+        line.earlier.clone_from(&given);
+        if system == Some(System::Canvas) && current == "N/A" {
+            return None;
         }
-        let is_empty = ["", "-"].contains(&current) || (current == EXCUSED && given.excused);
+
+        let is_empty = ["", "-"].contains(&current) || (current == EXCUSED && (given.excused || line.is_excused));
         let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
         let is_their_excuse = system == Some(System::Canvas) && current == EXCUSED && !given.excused;
         let shows_work = state.has_work || !(is_empty || is_ours || is_their_excuse);
-        if self.results.is_withheld(id) || self.points(grade, shows_work).is_none() {
+        if !line.is_excused && (self.results.is_withheld(id) || self.points(grade, shows_work).is_none()) {
             return None;
         }
 
@@ -256,10 +265,14 @@ impl<'a> Export<'a> {
         let is_overruled = (self.decisions.overwrite && !is_their_excuse)
             || accepted.is_some_and(|all| all.contains(&course_grade(id, current)));
         if state.is_locked || !(is_empty || is_status || is_ours || is_overruled) {
-            line.is_kept = amount(current) != line.ours;
+            line.is_kept = line.is_excused || amount(current) != line.ours;
             return None;
         }
 
+        line.written.excused = line.is_excused;
+        if line.is_excused {
+            return Some(EXCUSED.to_owned());
+        }
         line.written.grades.extend(line.ours);
         Some(self.written(line.ours?, maximum))
     }

@@ -123,6 +123,12 @@ impl Marker {
         partners.map(|partner| Subject::Answer(partner.to_owned(), exercise.clone())).collect()
     }
 
+    /// Returns the number of the attempt whose answer `subject` names.
+    pub fn attempt_for(&self, subject: &Subject) -> Option<u32> {
+        let Subject::Answer(student, _) = subject else { return None };
+        Some(self.results.class.of(student)?.attempt)
+    }
+
     /// Returns the id of the file that a student's mark is for, or else of their last one.
     pub(super) fn graded_file(&self, grade: &Grade) -> Option<&str> {
         let evidence = self.evidence();

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::time::SystemTime;
 
 use classroom::csv;
+use classroom::report::Topic;
 use classroom::report::published::{Difference, Remedy};
 use lab_teach::assignment::write_handouts;
 use lab_teach::freeze::{Adopt, Revision};
@@ -120,6 +121,35 @@ fn canvas_gets_an_excuse_and_its_end() {
     remedies(&course, &system);
     system.upload(&course);
     assert_eq!([&system.grades[0].0, &system.grades[1].0], ["100", "EX"]);
+}
+
+#[test]
+fn a_grade_that_a_person_changes_back_is_theirs() {
+    for is_moodle in [true, false] {
+        let (course, mut system) = published(is_moodle);
+        course.decide("ann", give("0.5"));
+        publish(&course, None);
+        system.upload(&course);
+        assert_eq!(remedies(&course, &system), []);
+
+        system.set(0, "100");
+        remedies(&course, &system);
+        assert_eq!(course.topics(), [Topic::CourseGrade]);
+        system.upload(&course);
+        assert_eq!(system.grades[0].0, "100");
+    }
+}
+
+#[test]
+fn an_excuse_replaces_a_persons_grade_only_if_that_is_accepted() {
+    let (course, mut system) = published(false);
+    course.decide("ann", Action::Excuse);
+    system.set(0, "14");
+    remedies(&course, &system);
+    assert!(!course.read("grades/canvas.csv").contains("ann"));
+
+    course.marker("teacher").accept_all(|matter| matter.topic == Topic::CourseGrade).unwrap();
+    assert_eq!(remedies(&course, &system), [("ann".into(), Remedy::Upload)]);
 }
 
 #[test]
