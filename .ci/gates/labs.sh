@@ -37,8 +37,16 @@ incidents() {
   runuser --user "$user" -- env --chdir / XDG_RUNTIME_DIR= "$scratch/swarmlab" verify incidents --sample 16 --jobs 8
 }
 
-# Every cause in each of its places, with its repairs and the blind recipes, and every pair of causes.
-incidents_are_proven() { "$release" verify incidents --jobs 24; }
+# Every cause in each of its places, with its repairs and the blind recipes, and every pair of causes. Then some classes' draws.
+incidents_are_proven() (
+  "$release" verify incidents --jobs 24
+  cd "$(mktemp -d -p "$scratch")" || exit
+  for level in 1 2 3; do
+    "$release" class new "level-$level" --incidents scheduling,releases,tasks,networks,data,nodes --level $level
+    printf '%s\n' id s{1..6} >"level-$level/roster.csv"
+    "$release" class handout "level-$level"
+  done
+)
 
 # Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
 labs_on_docker_engine() {

@@ -107,6 +107,16 @@ fn help_and_repetition_dont_count_and_the_record_moves_with_the_work() {
 }
 
 #[test]
+fn a_class_gets_incidents_of_the_shop() {
+    needs!(Namespaces);
+    let account = Account::new(users().pop().unwrap());
+    account.expect("class new hw --incidents tasks", 0, &[]);
+    account.write("hw/roster.csv", "id\nada\nbob\n");
+    account.write("hw/secret.txt", "7".repeat(64));
+    account.expect("class handout hw", 0, &["incident-1, for ada", "incident-1, for bob"]);
+}
+
+#[test]
 fn a_wrong_request_says_what_to_do() {
     let account = Account::new(users().pop().unwrap());
     account.expect("practice W1Z-41QN", 2, &["typing mistake"]);

@@ -156,13 +156,12 @@ impl Library {
         checks.extend(others.map(|check| with(check, kept.clone())));
 
         let repair = placed.iter().flat_map(|one| resolve(&one.cause.repairs[0].run, &one.draw));
-        let again = placed.iter().rev().flat_map(|one| resolve(&one.cause.set_up, &one.draw));
         let given = self.symptom(front.cause, &front.draw, true, "The trouble in the ticket has begun.");
         let entries = [
             ("title", "The ticket".into()),
             ("hints", hints(placed).into()),
             ("solution", command::to_toml(&Vec::from_iter(repair))),
-            ("reset", command::to_toml(&Vec::from_iter(again))),
+            ("reset", vec!["true"].into()),
             ("given", discreet(vec![given])),
             ("check", discreet(checks)),
         ];

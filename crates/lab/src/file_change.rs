@@ -50,7 +50,8 @@ impl<'a> FileChange<'a> {
 
     /// Returns the command line for a chapter's `edit FILE` and the lines below it, if those are a diff.
     pub fn command_line(typed: &'a str, below: &'a str) -> Option<String> {
-        let is_plain = |path: &&str| path.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+        // In an assignment, the path may have a placeholder such as `@stack@`.
+        let is_plain = |path: &&str| path.chars().all(|c| c.is_alphanumeric() || "/._-@".contains(c));
         let Self { path, diff } = Self::new(typed.strip_prefix("edit ").filter(is_plain)?, below)?;
         Some(format!("{START}{path}{OPEN}{diff}{CLOSE}"))
     }

@@ -139,7 +139,9 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     if step.checks.is_empty() || report.status != Status::Pass {
         proofs.push(step_summary_row(step, &report));
     }
+    // A learner's `reset` rebuilds a secret start, because the commands would give it away.
     if !step.reset.is_empty()
+        && !step.has_secret_start()
         && report.status == Status::Pass
         && let Err(reason) = undo_and_redo(executor, step, &mut proofs)
     {
