@@ -49,7 +49,7 @@ declare_jobs() {
   job 15 2 after=release "${all_chapters[@]/#/labs_without_fib_and_numgen:}"
   job 80 3 after=release packages_install
   job 80 2 lock=e2e writes_survive_crashes
-  job 80 1 'after=release lock=dockerd' grading_in_shards
+  job 80 1 'after=release lock=dockerd' grading_in_shards hosting_in_shards
   job 50 1 '' kubernetes_accepts_exports images_pull_from_a_registry
 
   job all 4 '' stack_files_match_docker

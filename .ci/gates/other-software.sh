@@ -35,6 +35,17 @@ grading_in_shards() (
   DOCKER_HOST=unix://$scratch/shards/docker.sock packaging/tests/shards
 )
 
+# An exam in the two shards of the Compose file, with the release's image.
+hosting_in_shards() (
+  start_docker "$scratch/hosting" tests/oracle/with-docker
+  trap 'kill "$(cat "$scratch/hosting/pid")"; wait' EXIT
+  inside=(nsenter --net --target "$(cat "$scratch/hosting/pid")")
+  "${inside[@]}" ip link set lo up
+  DOCKER_HOST=unix://$scratch/hosting/docker.sock "${inside[@]}" packaging/tests/hosted-shards
+)
+
+prepare_hosting_in_shards() { tests/oracle/with-docker --directory; }
+
 # The README's command for nodes in containers, which testcontainers starts.
 chapter_in_containers() (
   start_docker "$scratch/chapter"

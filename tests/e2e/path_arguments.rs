@@ -51,6 +51,13 @@ const WORKING: [(&str, &str); 32] = [
     ("work import", "work.json --yes"),
 ];
 
+/// The path arguments that are accepted only with other ones than those.
+const SPECIAL: [(&str, &str); 3] = [
+    ("class open roster", "note --host --listen 127.0.0.1:0 --labs course"),
+    ("class open certificate", "hw --host --url https://labs.test --key decoys/notes --labs course"),
+    ("class open key", "hw --host --url https://labs.test --certificate decoys/notes --labs course"),
+];
+
 /// The arguments that name the one file to write.
 const OUTPUT_FILES: [&str; 2] = ["image save output", "submit report"];
 
@@ -238,7 +245,9 @@ impl Desk {
         self.reset(&written);
         let before = tree(&self.dir);
         for (arg, target) in paths.iter().flat_map(|arg| targets.iter().map(move |target| (arg, *target))) {
-            let line = format!("{name} {}", with_value(&working, command, arg, target));
+            let special = SPECIAL.iter().find(|(known, _)| *known == format!("{name} {}", arg.get_id()));
+            let line =
+                format!("{name} {}", with_value(special.map_or(&working, |(_, others)| others), command, arg, target));
             self.run(&line);
 
             let after = tree(&self.dir);

@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use classroom::assignment::Edition;
@@ -121,7 +121,10 @@ fn a_teacher_gets_from_a_roster_to_uploaded_marks() {
     write_note(&mut browser, "hello");
     answer(&mut browser, "It's on the disk.", "Saved");
     browser.screenshot("exam");
-    assert_eq!(browser.value("getComputedStyle(document.querySelector('#mdbook-sidebar-toggle')).display"), "none");
+    assert_eq!(
+        browser.value("document.querySelector('button[aria-controls=mdbook-sidebar]').checkVisibility()"),
+        false
+    );
     browser.assert_accessible();
     browser.click_text("main button", "Finish the exam");
     browser.agree("Finish the exam");
@@ -316,4 +319,26 @@ fn a_rehearsal_leaves_nothing_behind() {
     assert_eq!(host.end(Signal::SIGINT), Some(0));
     assert!(!teacher.cwd.join("gradebook").exists());
     assert_eq!(fs::read_dir(teacher.home.join(".local/state/swarmlab/hosted")).unwrap().count(), 0);
+}
+
+#[test]
+fn an_exam_of_version_1_keeps_its_links_clock_verdicts_and_disks() {
+    needs_host!(, Program("tar"), Program("gzip"));
+    let mut teacher = teacher();
+    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/hosted-1/home.tar.gz");
+    assert!(Command::new("tar").args(["-xzf", archive]).current_dir(&teacher.home).status().unwrap().success());
+    teacher.cwd = teacher.home.join("final");
+
+    let mut host = host(&teacher, ".");
+    assert!(host.get("/ZB7TZYTYW5NX7PSSAW44RDPGR/?homework").1.contains("✓ The note is there."));
+    assert!((1700..1790).contains(&host.seats()["bob"]["clock"]["running"].as_u64().unwrap()));
+    host.until_seat("ada", "handed in");
+    assert_eq!(host.end(Signal::SIGINT), Some(0));
+    teacher.expect("mark show ada/note", 0, &["8 of 8 points"]);
+
+    let mut shell = Terminal::open(teacher.command(&["mark", "shell", "ada/note"]), (24, 80));
+    shell.until("manager1$");
+    shell.types("echo found $(cat note); exit\r");
+    shell.until("found hello");
+    assert_eq!(shell.finish(), Some(0));
 }

@@ -96,6 +96,8 @@ fn the_same_link_leads_to_the_same_work_after_a_loss_of_power() {
     teacher.write("roster.csv", ROSTER.replace("bob,Bob Marsh,bob@example.edu", "cy,Cy Reed,"));
     let mut second = host_at(&teacher, "3 4 --roster roster.csv", &first.address);
     assert!(second.connect(&keys[1]).is_none());
+    let as_typed = format!("/{}-{}", &keys[0][..5], &keys[0][5..]).to_lowercase();
+    assert!(second.get(&as_typed).1.contains(&format!("location: /{}", keys[0])));
     let mut ada = second.connect(&keys[0]).unwrap();
     ada.say(&json!({ "do": "look", "chapter": "chapter-3" }));
     ada.awaits("/lab/state", "on");

@@ -9,7 +9,7 @@ use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 
-use super::{Door, cookie, json, page, set_cookie};
+use super::{Door, cookie, json, normalized, page, set_cookie};
 use crate::links::Link;
 use crate::pages;
 use lab_runner::digest;
@@ -80,9 +80,4 @@ impl Door {
         set_cookie(&mut answer, SEAT, &key, "/");
         self.saved(answer).await
     }
-}
-
-/// Undoes the usual slips in copying a code, which has no `I`, `L` or `O`.
-fn normalized(code: &str) -> String {
-    code.to_uppercase().replace(['-', ' '], "").replace(['I', 'L'], "1").replace('O', "0")
 }

@@ -127,6 +127,9 @@ impl Door {
             (None, [key, rest @ ..]) => match find(key) {
                 Some(Link::Teacher) => self.teacher(&request, rest).await,
                 Some(Link::Workbench(seat, visitor)) => self.workbench(request, key, rest, seat, visitor),
+                None if matches!(find(&normalized(key)), Some(Link::Workbench(..))) => {
+                    redirect(&format!("/{}", normalized(key)))
+                }
                 Some(Link::Ports(_)) | None => text(StatusCode::NOT_FOUND, UNKNOWN_LINK),
             },
             (None, []) => text(StatusCode::NOT_FOUND, UNKNOWN_LINK),
@@ -143,6 +146,11 @@ impl Door {
             _ => text(StatusCode::INTERNAL_SERVER_ERROR, "The class can't be saved. Its disk may be full.\n"),
         }
     }
+}
+
+/// Undoes the usual slips in copying a code or a key, which has no `I`, `L` or `O`.
+fn normalized(code: &str) -> String {
+    code.to_uppercase().replace(['-', ' '], "").replace(['I', 'L'], "1").replace('O', "0")
 }
 
 fn typed(kind: &'static str, body: String) -> Answer {

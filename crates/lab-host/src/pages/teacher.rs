@@ -133,7 +133,11 @@ fn seat_row(state: &Live, seat: usize, member: &Member) -> Markup {
                 @if let Some(trouble) = &state.desks[seat].status.trouble { p.problem { (trouble) } }
             }
             @if let Some(clock) = clock {
-                td { @if let Clock::Running(seconds) = clock { (minutes(Duration::from_secs(seconds))) } }
+                td { @match clock {
+                    Clock::Waiting => (minutes(state.exam.iter().map(|exam| exam.length_for(&member.student.id)).sum())),
+                    Clock::Running(seconds) => (minutes(Duration::from_secs(seconds))),
+                    Clock::Over => "",
+                } }
             }
             td {
                 @if matches!(clock, None | Some(Clock::Running(_))) {
@@ -169,11 +173,16 @@ pub fn cards(host: &Host, state: &Live) -> String {
         p.screen { "Print this page, and give each student their card. Whoever has a link works as that student." }
         div.cards {
             @for (_, member) in state.saved.enrolled() {
-                section { h2 { (member.student.shown()) } p.quiet { (title) } p { code { (link(host, member)) } } }
+                section { h2 { (member.student.shown()) } p.quiet { (title) } p { code { (host.url) "/" wbr; (grouped(&member.key)) } } }
             }
         }
     };
     page(&format!("Links for {title}"), STYLE, "", &body.into_string())
+}
+
+/// Puts hyphens into a key, for a student who has to type it.
+fn grouped(key: &str) -> String {
+    Vec::from_iter(key.as_bytes().chunks(5).map(String::from_utf8_lossy)).join("-")
 }
 
 /// Renders the links as CSV.
