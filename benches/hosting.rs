@@ -12,7 +12,6 @@ mod common;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Barrier;
 use std::time::{Duration, Instant};
 
 use client::{Host, Student};
@@ -24,7 +23,7 @@ use nix::sys::signal::Signal;
 use serde_json::json;
 
 const COMMANDS: [&str; 3] = ["docker service ls", "docker node ls", "docker ps"];
-const ROUNDS: u32 = 9;
+const ROUNDS: u32 = 6;
 const ROUND: Duration = Duration::from_secs(10);
 const KEY_INTERVAL: Duration = Duration::from_millis(150);
 
@@ -114,36 +113,41 @@ struct Sitting {
 fn sit(host: &Host, exam: &Path, ids: &[String]) -> BenchResult<(Vec<Sitting>, f64)> {
     let assignment = Class::read(exam, &Content::Embedded)?.assignment;
     let keys = Vec::from_iter(ids.iter().map(|id| host.key_of(id)));
-    let together = Barrier::new(ids.len() + 1);
     host.press("start");
     let began = Instant::now();
 
-    let sit_one = |at: usize| {
-        let mut student = host.connect(&keys[at]).unwrap();
+    let students = together(keys, |at, key| {
+        let mut student = host.connect(&key).unwrap();
         student.read_assignment();
         student.awaits("/lab/state", "on");
         student.terminal("manager1");
         let ready = began.elapsed();
-        let echoes = look_around(
-            &mut student,
-            Instant::now() + ROUND * u32::try_from(at).unwrap() / u32::try_from(ids.len()).unwrap(),
-        );
 
-        together.wait();
+        let delay = ROUND * u32::try_from(at).unwrap() / u32::try_from(ids.len()).unwrap();
+        let echoes = look_around(&mut student, Instant::now() + delay);
+        (student, Sitting { ready, echoes })
+    });
+    let available = available_memory()?;
+
+    let (students, sat): (Vec<_>, Vec<_>) = students.into_iter().unzip();
+    let students = together(students, |at, mut student| {
         let edition = assignment.edition_of(&ids[at]).unwrap();
         for command in edition.exercises[0].step().solution.iter().filter(|_| at.is_multiple_of(2)) {
             student.run(&command.node, &command.line);
         }
-        together.wait();
-        student.does(json!({ "do": "finish" }));
-        Sitting { ready, echoes }
-    };
+        student
+    });
+    together(students, |_, mut student| student.does(json!({ "do": "finish" })));
+    Ok((sat, available))
+}
+
+/// Does `work` for all items at once, each with its position.
+fn together<T: Send, R: Send>(items: Vec<T>, work: impl Fn(usize, T) -> R + Sync) -> Vec<R> {
+    let work = &work;
     std::thread::scope(|scope| {
-        let threads = Vec::from_iter((0..ids.len()).map(|at| scope.spawn(move || sit_one(at))));
-        together.wait();
-        let available = available_memory();
-        together.wait();
-        Ok((threads.into_iter().map(|thread| thread.join().unwrap()).collect(), available?))
+        let threads =
+            Vec::from_iter(items.into_iter().enumerate().map(|(at, item)| scope.spawn(move || work(at, item))));
+        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
     })
 }
 

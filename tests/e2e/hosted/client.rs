@@ -243,7 +243,7 @@ impl Student {
     #[track_caller]
     pub fn run(&mut self, node: &str, line: &str) -> String {
         let terminal = self.terminal(node);
-        let printed = self.types(terminal, &format!("{line}; echo end:$((6 * 7))\r"), "end:42");
+        let printed = self.types(terminal, &format!("{{ {line}\r}}; echo end:$((6 * 7))\r"), "end:42");
         printed.rsplit_once("7))").unwrap().1.split("end:42").next().unwrap().to_owned()
     }
 }
