@@ -113,7 +113,9 @@ fn difference(program: &str, c: &Cluster, line: &str) -> Option<String> {
     // An age such as "2 minutes ago" may change between running the two clients, so try up to three times.
     let mut report = String::new();
     for _ in 0..3 {
-        let ours = show(c.docker(&format!("manager1 {line}")));
+        let mut ours = c.command("manager1", &[]);
+        ours.args(words(line)).envs((program == "docker").then_some(("DOCKER_API_VERSION", "1.51")));
+        let ours = show(CommandResult::of(ours.output().unwrap()));
         let theirs = show(run_client(program, c, line));
         if without_seconds(&ours) == without_seconds(&theirs) {
             return None;

@@ -18,8 +18,10 @@ pub struct ApiVersion {
 impl ApiVersion {
     /// The oldest version that Docker Engine 28 accepts.
     pub const MIN: Self = Self { major: 1, minor: 24 };
-    /// The newest version that Docker 28 supports (28.3 and later).
-    pub const MAX: Self = Self { major: 1, minor: 51 };
+    /// The version that Docker 29.0 introduced.
+    pub const DOCKER_29: Self = Self { major: 1, minor: 52 };
+    /// The newest version that Docker 29 supports.
+    pub const MAX: Self = Self { major: 1, minor: 55 };
 
     /// Splits a version prefix such as `/v1.43` off a request path. A path without a prefix uses the newest version.
     ///
@@ -127,7 +129,7 @@ mod tests {
     fn version_errors_state_the_supported_range() {
         let error = |text: &str| text.parse::<ApiVersion>().unwrap().check_supported().unwrap_err().to_string();
         assert!(error("1.23").contains("Minimum supported API version is 1.24"));
-        assert!(error("1.99").ends_with("Maximum supported API version is 1.51"));
+        assert!(error("1.99").ends_with("Maximum supported API version is 1.55"));
     }
 
     #[test]

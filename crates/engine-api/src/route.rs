@@ -46,7 +46,7 @@ async fn respond(api: Arc<Api>, parts: Parts, body: Body) -> Answer {
     let headers = answer.headers_mut();
     headers.insert(
         "Api-Version",
-        HeaderValue::from_str(&ApiVersion::MAX.to_string()).unwrap_or(HeaderValue::from_static("1.51")),
+        HeaderValue::from_str(&ApiVersion::MAX.to_string()).unwrap_or(HeaderValue::from_static("1.55")),
     );
     headers.insert("Docker-Experimental", HeaderValue::from_static("false"));
     headers.insert("Ostype", HeaderValue::from_static("linux"));
@@ -144,6 +144,9 @@ async fn to_handler(call: Call, method: &Method, path: &[&str]) -> Result {
         ["images", "prune"] if post => prune::images(&call),
         ["images", name @ .., "push"] if post => registry::push(&call, &name.join("/")).await,
         ["images", name @ .., "json"] if get && !name.is_empty() => images::inspect(&call, &name.join("/")),
+        ["images", name @ .., "attestations"] if get && !name.is_empty() => {
+            Err(ApiError::unsupported("attestations are not supported by this engine"))
+        }
         ["images", name @ .., "history"] if get && !name.is_empty() => images::history(&call, &name.join("/")),
         ["images", name @ .., "tag"] if post && !name.is_empty() => images::tag(&call, &name.join("/")),
         ["images", name @ ..] if delete && !name.is_empty() => images::remove(&call, &name.join("/")),

@@ -110,10 +110,10 @@ fn tools() -> Value {
 async fn versions_outside_the_bounds_are_refused_with_the_bounds() {
     let node = Node::start().await;
     assert_eq!(node.get("/v1.24/version").await.status, 200);
-    assert_eq!(node.get("/v1.51/version").await.json()["ApiVersion"], "1.51");
+    assert_eq!(node.get("/v1.51/version").await.json()["ApiVersion"], "1.55");
     let new = node.get("/v1.99/version").await;
     assert_eq!(new.status, 400);
-    assert_eq!(new.message(), "client version 1.99 is too new. Maximum supported API version is 1.51");
+    assert_eq!(new.message(), "client version 1.99 is too new. Maximum supported API version is 1.55");
     assert!(node.get("/v1.12/version").await.message().contains("Minimum supported API version is 1.24"));
 }
 

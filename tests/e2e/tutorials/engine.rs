@@ -91,6 +91,60 @@ fn a_task_reports_its_memory_and_swap_together() {
 }
 
 #[test]
+fn a_services_swap_is_set_and_changed_with_flags() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 0);
+    let id = service(
+        &c,
+        "swapper",
+        &format!("--limit-memory 32m --memory-swap 1m --memory-swappiness 0 {TOOLS} sleep 1000"),
+    );
+    assert_eq!(c.ok(&format!("manager1 inspect -f {{{{.HostConfig.MemorySwap}}}} {id}")), "34603008");
+
+    c.ok("manager1 service update -d --memory-swap -1 swapper");
+    let resources = c.ok("manager1 service inspect -f '{{json .Spec.TaskTemplate.Resources}}' swapper");
+    assert!(resources.contains(r#""SwapBytes":-1,"MemorySwappiness":0"#), "{resources}");
+
+    let mut old = c.command("manager1", &["service", "update", "--memory-swap", "0", "swapper"]);
+    let refusal = old.env("DOCKER_API_VERSION", "1.51").output().unwrap();
+    assert!(String::from_utf8_lossy(&refusal.stderr).contains("requires API version 1.52"), "{refusal:?}");
+}
+
+#[test]
+fn a_network_says_how_many_addresses_are_left() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 0);
+    c.ok("manager1 network create --subnet 10.9.0.0/24 --ip-range 10.9.0.128/25 --gateway 10.9.0.1 near");
+    c.ok("manager1 network create --driver overlay --subnet 10.8.0.0/24 far");
+    c.ok(&format!("manager1 run -d --network near {TOOLS} sleep 1000"));
+    service(&c, "one", &format!("--network far {TOOLS} sleep 1000"));
+
+    // Besides the first, the last and the gateway: a container, or a task, its virtual IP and the node's load balancer.
+    for (name, subnet, used, free) in [("near", "10.9.0.0/24", 4, 126), ("far", "10.8.0.0/24", 6, 250)] {
+        let shown: serde_json::Value =
+            serde_json::from_str(&c.ok(&format!("manager1 network inspect {name}"))).unwrap();
+        let expected = serde_json::json!({ "IPsInUse": used, "DynamicIPsAvailable": free });
+        assert_eq!(shown[0]["Status"]["IPAM"]["Subnets"][subnet], expected);
+    }
+}
+
+#[test]
+fn events_come_in_the_format_that_the_client_accepts() {
+    needs!(Namespaces, Program("curl"));
+    let c = Cluster::one(1, 0);
+    c.ok("manager1 volume create tea");
+    for (version, accept, start) in
+        [("1.51", "*/*", "json\r"), ("1.55", "*/*", "jsonl\r"), ("1.55", "application/json-seq", "json-seq\r")]
+    {
+        let get = format!("curl -si --unix-socket /run/docker.sock -H 'Accept: {accept}'");
+        let answer =
+            c.user.sh("manager1", &format!("{get} \"localhost/v{version}/events?until=$(($(date +%s) + 1))\""));
+        assert!(answer.contains(&format!("application/{start}")), "{answer}");
+        assert_eq!(answer.contains("\n\x1e{"), accept != "*/*", "{answer}");
+    }
+}
+
+#[test]
 fn only_the_exit_of_its_own_container_ends_a_task() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);

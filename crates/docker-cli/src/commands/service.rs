@@ -10,6 +10,7 @@ pub mod registry;
 mod rm;
 mod rollback;
 mod scale;
+mod swap;
 pub mod update;
 pub mod wait;
 

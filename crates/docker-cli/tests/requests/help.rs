@@ -63,6 +63,9 @@ const COMPLETE: &[&str] = &[
     "volume rm",
 ];
 
+/// The flags of services that Docker 28, with whose help pages ours are compared, lacks.
+const SINCE_29: [&str; 2] = ["--memory-swap bytes", "--memory-swappiness int"];
+
 /// Compares the help pages. Returns their count and a report of the differences.
 pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
     let mut differences = String::new();
@@ -74,7 +77,8 @@ pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
         };
 
         let official = facts(&docker.help(command)?);
-        let ours = facts(&page);
+        let mut ours = facts(&page);
+        ours.retain(|fact| !(command.starts_with("service") && SINCE_29.contains(&fact.as_str())));
         let mut lines = Vec::new();
         lines.extend(official.iter().filter(|fact| !ours.contains(fact)).map(|fact| format!("  docker: {fact}\n")));
         lines.extend(ours.iter().filter(|fact| !official.contains(fact)).map(|fact| format!("  ours: {fact}\n")));

@@ -64,8 +64,23 @@ pub(crate) async fn events(call: &Call) -> Result {
 
     let is_wanted = move |event: &DockerEvent| matches(&filters, event) && until.is_none_or(|until| event.at <= until);
     let all = futures_util::stream::iter(past).chain(live);
-    let lines = all.filter(move |event| std::future::ready(is_wanted(event))).map(|event| line(&event).into());
-    Ok(reply::stream("application/json", lines))
+    let format = media_type(call);
+    let separator = if format == JSON_SEQUENCE { "\x1e" } else { "" };
+    let wanted = all.filter(move |event| std::future::ready(is_wanted(event)));
+    Ok(reply::stream(format, wanted.map(move |event| format!("{separator}{}", line(&event)).into())))
+}
+
+/// The media type of RFC 7464, whose records start with a separator.
+const JSON_SEQUENCE: &str = "application/json-seq";
+
+/// Returns the first media type that the client accepts by name, or else the default of its version.
+fn media_type(call: &Call) -> &'static str {
+    let known = ["application/jsonl", "application/x-ndjson", JSON_SEQUENCE];
+    let headers = call.parts.headers.get_all(http::header::ACCEPT).into_iter().filter_map(|value| value.to_str().ok());
+    let mut accepted = headers.flat_map(|list| list.split(',')).filter_map(|one| one.split(';').next());
+
+    let default = if call.version >= docker_api::ApiVersion::DOCKER_29 { known[0] } else { "application/json" };
+    accepted.find_map(|name| known.into_iter().find(|known| *known == name.trim())).unwrap_or(default)
 }
 
 /// Waits for an event. Returns `None` at `end`, or if there will be no more.

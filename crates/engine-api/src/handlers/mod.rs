@@ -11,6 +11,7 @@ pub(crate) mod files;
 mod filters;
 pub(crate) mod images;
 pub(crate) mod logs;
+mod network_status;
 pub(crate) mod networks;
 pub(crate) mod nodes;
 pub(crate) mod prune;

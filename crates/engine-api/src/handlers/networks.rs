@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use container_engine::{CONFIG_FROM, LocalNetwork, PREDEFINED};
-use docker_api::Filters;
 use docker_api::query::{InspectNetwork, ListFiltered};
 use docker_api::time::UnixTime;
+use docker_api::{ApiVersion, Filters};
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters};
@@ -147,6 +147,12 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
         && let Some(status) = call.api.swarm.network(id).await
     {
         add_local_view(&mut found, &status, members, verbose);
+    }
+
+    if call.version >= ApiVersion::DOCKER_29
+        && let Some(status) = super::network_status::of(call, &found).await
+    {
+        found["Status"] = status;
     }
     Ok(reply::json(found))
 }

@@ -257,5 +257,41 @@ pub(crate) fn disk_usage(call: &Call) -> Result {
     if wants("volume") {
         shown["Volumes"] = json!(super::volumes::disk_usage(call));
     }
+    if call.version >= ApiVersion::DOCKER_29 {
+        add_totals(&mut shown);
+    }
     Ok(reply::json(shown))
+}
+
+/// Adds the fields of Docker 29. Their items are there without `verbose` too.
+fn add_totals(shown: &mut Value) {
+    /// Returns an item's size, and whether it's in use.
+    type Measure = fn(&Value) -> (i64, bool);
+    fn bytes(value: &Value) -> i64 {
+        value.as_i64().unwrap_or(0).max(0)
+    }
+    let kinds: [(&str, &str, Measure); 3] = [
+        ("Images", "ImageUsage", |one| {
+            (bytes(&one["Size"]) - bytes(&one["SharedSize"]), bytes(&one["Containers"]) > 0)
+        }),
+        ("Containers", "ContainerUsage", |one| {
+            (bytes(&one["SizeRw"]), ["running", "paused", "restarting"].iter().any(|state| one["State"] == *state))
+        }),
+        ("Volumes", "VolumeUsage", |one| (bytes(&one["UsageData"]["Size"]), bytes(&one["UsageData"]["RefCount"]) > 0)),
+    ];
+
+    for (list, key, measure) in kinds {
+        let Some(items) = shown[list].as_array() else { continue };
+        let sizes = Vec::from_iter(items.iter().map(measure));
+        // Images share layers.
+        let total =
+            if list == "Images" { bytes(&shown["LayersSize"]) } else { sizes.iter().map(|(size, _)| size).sum() };
+        shown[key] = json!({
+            "ActiveCount": sizes.iter().filter(|(_, is_used)| *is_used).count(),
+            "TotalCount": items.len(),
+            "Reclaimable": sizes.iter().filter(|(_, is_used)| !is_used).map(|(size, _)| size).sum::<i64>(),
+            "TotalSize": total,
+            "Items": items,
+        });
+    }
 }

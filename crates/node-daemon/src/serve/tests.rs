@@ -90,7 +90,7 @@ async fn ping_reports_version_os_and_swarm_state() {
         assert_eq!(answer.status, 200);
         assert_eq!(answer.body, if method == Method::GET { "OK" } else { "" });
         for (name, value) in
-            [("api-version", "1.51"), ("docker-experimental", "false"), ("ostype", "linux"), ("swarm", "inactive")]
+            [("api-version", "1.55"), ("docker-experimental", "false"), ("ostype", "linux"), ("swarm", "inactive")]
         {
             assert_eq!(answer.headers[name], value);
         }

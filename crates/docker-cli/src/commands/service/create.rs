@@ -14,7 +14,12 @@ pub(super) fn command() -> Command {
         .flags_first()
 }
 
-async fn run(context: &Context, flags: NewServiceFlags, args: Vec<String>) -> Result {
+crate::flags! { struct Flags;
+    ..flags: NewServiceFlags;
+    ..swap: super::swap::SwapFlags;
+}
+
+async fn run(context: &Context, Flags { flags, swap }: Flags, args: Vec<String>) -> Result {
     let env = resolve::environment(context.host(), &flags.env_file, &flags.env)?;
     check_flags(&flags).map_err(CliError::from_error)?;
 
@@ -25,6 +30,7 @@ async fn run(context: &Context, flags: NewServiceFlags, args: Vec<String>) -> Re
         configs: resolve::files(&context.client, &flags.config, "config").await?,
     };
     let mut spec = build_service_spec(&flags, &args, resolved).map_err(CliError::from_error)?;
+    swap.apply(context, &mut spec).await?;
 
     let login = registry::login(context, &args[0], flags.shared.with_registry_auth);
     let pin_warning = match flags.shared.no_resolve_image {

@@ -1,5 +1,6 @@
 //! `docker service update`
 
+use super::swap::SwapFlags;
 use super::{get, put, registry, wait};
 use crate::command::{Arity, Command};
 use crate::commands::resolve;
@@ -15,14 +16,20 @@ pub(super) fn command() -> Command {
     Command::new("update", "[OPTIONS] SERVICE", "Update a service", Arity::Exactly(1), run)
 }
 
-async fn run(context: &Context, flags: ServiceChanges, args: Vec<String>) -> Result {
+crate::flags! { struct Flags;
+    ..flags: ServiceChanges;
+    ..swap: SwapFlags;
+}
+
+async fn run(context: &Context, Flags { flags, swap }: Flags, args: Vec<String>) -> Result {
     let name = args[0].as_str();
     let mut service = get(context, name).await?;
     let rollback = flags.rollback == Some(true);
     if rollback {
-        check_rollback_flags(&flags)?;
+        check_rollback_flags(&flags, &swap)?;
     } else {
         change_spec(context, &flags, &mut service["Spec"]).await?;
+        swap.apply(context, &mut service["Spec"]).await?;
     }
 
     let image = text(&service, "Spec.TaskTemplate.ContainerSpec.Image").to_owned();
@@ -51,10 +58,10 @@ async fn run(context: &Context, flags: ServiceChanges, args: Vec<String>) -> Res
 }
 
 /// Allows only `--detach` and `--quiet` beside `--rollback`.
-fn check_rollback_flags(flags: &ServiceChanges) -> Result {
+fn check_rollback_flags(flags: &ServiceChanges, swap: &SwapFlags) -> Result {
     let shared = ServiceFlags { detach: flags.shared.detach, quiet: flags.shared.quiet, ..Default::default() };
     let allowed = ServiceChanges { rollback: flags.rollback, shared, ..Default::default() };
-    if *flags != allowed {
+    if *flags != allowed || *swap != SwapFlags::default() {
         return Err(CliError::new("other flags may not be combined with --rollback"));
     }
     Ok(())
