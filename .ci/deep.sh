@@ -18,7 +18,11 @@ declare -A key_of=()
 declare_jobs() {
   local chapter all_chapters
   mapfile -t all_chapters < <(chapters)
-  job all 0 '' "${builds[@]}"
+  job all 25 '' source_installs
+  job all 8 '' oldest_rust
+  job all 3 '' compiles_for_32_bits other_systems without_web_libraries
+  job all 10 '' released_api_is_kept
+  job all 45 '' release
 
   # The emulated steps fill the idle time of all later jobs, but only the native run shows which steps those are.
   for chapter in "${all_chapters[@]}"; do
@@ -72,6 +76,7 @@ run_slow_gates() {
   done
   if [[ " $* " = *" release "* ]]; then export SWARMLAB_CI_BINARY=$release; fi
 
+  estimate "${first[@]}" "${second[@]}"
   say "builds, with logs in $logs"
   find_due_jobs "${first[@]}"
   schedule "$account/builds" "${due[@]}"
@@ -88,7 +93,28 @@ run_slow_gates() {
 
   say gates
   schedule "$account/gates" "${due[@]}"
+  say results
+  results "${first[@]}" "${second[@]}" | tee "$scratch/results"
+  if [ "${passed:-}" = passed-deep ] && [ -e dist/SHA256SUMS ]; then cp "$scratch/results" dist/GATES.txt; fi
   summarize "${first[@]}" "${preparations[@]}" "${second[@]}"
+}
+
+# Prints how long these jobs should take on this machine, by their declared CPU use and durations.
+estimate() {
+  local name longest=0 work=0
+  find_due_jobs "$@" >/dev/null
+  for name in "${due[@]}"; do
+    work=$((work + ${cpu_of[$name]} * ${minutes_of[$name]}))
+    longest=$((${minutes_of[$name]} > longest ? ${minutes_of[$name]} : longest))
+  done
+  echo "These jobs should take about $((work / capacity > longest ? work / capacity : longest)) minutes. A new machine needs longer for the builds."
+}
+
+# Prints the record of these jobs: the commit, and each one's result.
+results() {
+  local name
+  echo "The slow gates of commit ${commit:-(with uncommitted changes)}, on $(uname -srm) with $(nproc) CPUs, $(date -u +%F)"
+  for name in "$@"; do printf '%-8s %s\n' "${state_of[$name]/waiting/NOT RUN}" "$name"; done | sort -k 2V
 }
 
 # Sets `due` to those of these jobs that have to run.

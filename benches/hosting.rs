@@ -39,7 +39,7 @@ fn main() -> BenchResult<()> {
     swarmlab(home.path(), &format!("class new final --incidents {areas} --exam 60")).output()?;
     fs::write(exam.join("roster.csv"), format!("id\n{}\n", ids.join("\n")))?;
 
-    let unused = available_memory()?;
+    let before = used_memory()?;
     let began = Instant::now();
     let mut host = Host::open(swarmlab(
         home.path(),
@@ -75,7 +75,7 @@ fn main() -> BenchResult<()> {
         seconds("from the start until all have a prompt", ready).goal(Goal::AtMost(30.0)),
         echo("echo, median", 50),
         echo("echo, 95th percentile", 95).goal(Goal::AtMost(100.0)),
-        Figure::new("memory for each student", "MiB", vec![(unused - used) / f64::from(students)])
+        Figure::new("memory for each student", "MiB", vec![(used - before) / f64::from(students)])
             .goal(Goal::AtMost(128.0)),
         seconds("from the end until all are judged", judged),
         Figure::new("marks that are wrong or left open", "", vec![f64::from(u32::try_from(wrong.len())?)])
@@ -90,11 +90,14 @@ fn swarmlab(dir: &Path, line: &str) -> Command {
     command
 }
 
-/// Returns the memory that the kernel could give to programs, in MiB. Its change includes the kernel's own use.
-fn available_memory() -> BenchResult<f64> {
+/// Returns the memory of all programs, tmpfs and the kernel's own structures, in MiB. `MemAvailable` misses what is taken from the CPUs'
+/// own lists of free pages.
+fn used_memory() -> BenchResult<f64> {
     let text = fs::read_to_string("/proc/meminfo")?;
-    let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:")).ok_or("no MemAvailable")?;
-    Ok(line.trim_end_matches("kB").trim().parse::<f64>()? / 1024.0)
+    let kinds = ["AnonPages", "Shmem", "Slab", "PageTables", "Percpu", "VmallocUsed"];
+    let lines = text.lines().filter_map(|line| line.split_once(':')).filter(|(kind, _)| kinds.contains(kind));
+    let sizes = lines.map(|(_, size)| size.trim_end_matches("kB").trim().parse::<f64>());
+    Ok(sizes.sum::<Result<f64, _>>()? / 1024.0)
 }
 
 fn until_all(host: &Host, activity: &str) {
@@ -109,7 +112,7 @@ struct Sitting {
     echoes: Vec<Duration>,
 }
 
-/// Runs the exam until all have finished. Also returns the memory that was available before the repairs.
+/// Runs the exam until all have finished. Also returns the memory that was used before the repairs.
 fn sit(host: &Host, exam: &Path, ids: &[String]) -> BenchResult<(Vec<Sitting>, f64)> {
     let assignment = Class::read(exam, &Content::Embedded)?.assignment;
     let keys = Vec::from_iter(ids.iter().map(|id| host.key_of(id)));
@@ -127,7 +130,7 @@ fn sit(host: &Host, exam: &Path, ids: &[String]) -> BenchResult<(Vec<Sitting>, f
         let echoes = look_around(&mut student, Instant::now() + delay);
         (student, Sitting { ready, echoes })
     });
-    let available = available_memory()?;
+    let used = used_memory()?;
 
     let (students, sat): (Vec<_>, Vec<_>) = students.into_iter().unzip();
     let students = together(students, |at, mut student| {
@@ -138,7 +141,7 @@ fn sit(host: &Host, exam: &Path, ids: &[String]) -> BenchResult<(Vec<Sitting>, f
         student
     });
     together(students, |_, mut student| student.does(json!({ "do": "finish" })));
-    Ok((sat, available))
+    Ok((sat, used))
 }
 
 /// Does `work` for all items at once, each with its position.

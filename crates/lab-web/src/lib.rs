@@ -42,6 +42,7 @@ mod requests;
 mod run_command;
 mod scrollback;
 pub mod seat;
+mod seat_state;
 mod serial;
 mod server;
 pub mod site;
@@ -91,7 +92,7 @@ pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     Ok(())
 }
 
-fn open(source: Source, seat: Option<seat::Seat>) -> Arc<AppState> {
+fn open(source: Source, seat: Option<seat_state::Seat>) -> Arc<AppState> {
     let (wake_poller, woken) = std::sync::mpsc::channel();
     let app = AppState::new(source, seat, wake_poller);
     let polled = Arc::clone(&app);

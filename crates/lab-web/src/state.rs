@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use crate::homework::Library;
 use crate::message::Look;
-use crate::seat::{Exam, Seat};
+use crate::seat_state::{Exam, Seat};
 use crate::terminals::Terminals;
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::progress_file::{self, ProgressFile};
@@ -150,7 +150,7 @@ impl AppState {
 
     /// Returns the exam that the workbench is for.
     pub fn exam(&self) -> Option<&Exam> {
-        self.seat.as_ref()?.exam()
+        self.seat.as_ref()?.exam.as_ref()
     }
 
     /// Like [`Self::active`], with progress that the caller has just loaded.

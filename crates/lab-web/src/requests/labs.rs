@@ -182,7 +182,11 @@ fn name_book(app: &AppState, command: &mut Command) -> Result {
 /// Runs a subcommand that changes the lab, and returns its messages about the learner's files.
 fn change(app: &Arc<AppState>, activity: &str, command: &mut Command) -> Result<Vec<String>> {
     let _preparing = app.prepare(activity);
-    let _turn = app.seat.as_ref().map(|seat| seat.take_turn(app)).transpose()?;
+    let _turn = app
+        .seat
+        .as_ref()
+        .map(|seat| seat.take_turn(|text| app.show("activity", text.into())).ok_or(RequestError::NotRunning))
+        .transpose()?;
     app.show("activity", activity.into());
 
     let mut notes = Vec::new();

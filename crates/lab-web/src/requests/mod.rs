@@ -6,6 +6,7 @@ pub mod error;
 mod exercises;
 mod hand_in;
 pub mod labs;
+mod policy;
 mod preview;
 mod shells;
 pub mod subcommand;

@@ -1,16 +1,13 @@
 //! The workbench in a [seat](lab_sandbox::seat) of a hosted class: `serve` for a stranger.
 //!
 //! The host serves the pages' files and checks who may connect. This program gets their WebSockets and the requests for published
-//! ports. It refuses what would act outside the lab, and does what nobody clicks for: it queues for the right to run a lab, stops an
-//! idle one, and resumes it.
+//! ports. This module does what nobody clicks for: it follows the host's orders, stops an idle lab, and resumes it.
 
 mod exam;
-mod policy;
 
-use std::io::Write;
 use std::process::ExitCode;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use classroom::room::message::State;
@@ -18,57 +15,22 @@ use serde_json::json;
 use tokio::io::AsyncReadExt;
 use tokio::net::{UnixListener, UnixStream};
 
-use crate::requests::error::{RequestError, Result};
+use crate::requests::error::Result;
 use crate::requests::labs;
+use crate::seat_state::{Exam, LINGER, Seat, report};
 use crate::server::{self, Served};
 use crate::state::{AppState, Source, lock};
-pub(crate) use exam::Exam;
 pub use exam::visit;
-use lab_learner::hosted::{self, Orders, Settings, Status, Visitor};
+use lab_learner::hosted::{self, Orders, Settings, Visitor};
 use lab_learner::progress_file::ProgressFile;
 use lab_learner::progress_file::student::{Student, now};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 
-/// How long a seat without a lab outlives its last page, which may only be turning to another.
-const LINGER: Duration = Duration::from_secs(60);
 /// The file in the seat's directory that says that its lab was stopped for the student, and not by them.
 const PAUSED: &str = "paused";
 /// The seat reports to the class over its own output, so this address is never used.
 const NOWHERE: &str = "127.0.0.1/0000-0000-0000-0000-0000";
-
-/// The state of a seat's workbench.
-pub(crate) struct Seat {
-    settings: Settings,
-    place: lab_sandbox::seat::Seat,
-    exam: Option<Exam>,
-    shared: Mutex<Shared>,
-    /// Notified when orders arrive.
-    ordered: Condvar,
-    /// Whether a thread is doing the seat's own work.
-    is_working: AtomicBool,
-}
-
-struct Shared {
-    orders: Orders,
-    status: Status,
-    tickets: u64,
-    /// The number of [`Turn`] guards.
-    turns: usize,
-    last_input: Instant,
-    last_page: Instant,
-    /// Whether the lab is to be resumed, because the student has returned.
-    has_returned: bool,
-}
-
-/// While this guard exists, the seat keeps its right to run a lab.
-pub(crate) struct Turn<'s>(&'s Seat);
-
-impl Drop for Turn<'_> {
-    fn drop(&mut self) {
-        lock(&self.0.shared).turns -= 1;
-    }
-}
 
 /// The entry point of `swarmlab seat`.
 pub fn main() -> ExitCode {
@@ -149,31 +111,6 @@ async fn serve_page(served: Arc<Served>, mut stream: UnixStream) {
 }
 
 impl Seat {
-    fn new(
-        settings: Settings,
-        place: lab_sandbox::seat::Seat,
-        content: &Content,
-    ) -> std::result::Result<Self, CliError> {
-        let exam = settings.exam.as_ref().map(|(folder, id)| Exam::open(folder, id, &place.dir, content));
-        let shared = Shared {
-            orders: Orders::default(),
-            status: Status::default(),
-            tickets: 0,
-            turns: 0,
-            last_input: Instant::now(),
-            last_page: Instant::now(),
-            has_returned: false,
-        };
-        Ok(Self {
-            exam: exam.transpose()?,
-            settings,
-            place,
-            shared: Mutex::new(shared),
-            ordered: Condvar::new(),
-            is_working: AtomicBool::new(false),
-        })
-    }
-
     /// Takes over the host's orders, starts any work that is due, and answers with the status.
     fn obey(&self, app: &Arc<AppState>, orders: Orders) {
         let active = app.active().ok();
@@ -255,49 +192,6 @@ impl Seat {
             None => has_no_lab && !app.has_pages() && shared.last_page.elapsed() >= LINGER,
         }
     }
-
-    /// Records that somebody has typed or clicked. `is_return` means that they have come back to the page.
-    pub(crate) fn note_input(&self, is_return: bool) {
-        let mut shared = lock(&self.shared);
-        shared.last_input = Instant::now();
-        shared.has_returned |= is_return;
-    }
-
-    /// Waits until the host has room for the seat's lab, and tells the student their position meanwhile.
-    pub(crate) fn take_turn(&self, app: &AppState) -> Result<Turn<'_>> {
-        let mut shared = lock(&self.shared);
-        shared.turns += 1;
-        if shared.status.ticket.is_none() {
-            shared.tickets += 1;
-            shared.status.ticket = Some(shared.tickets);
-            report(&shared.status);
-        }
-
-        let has_room = loop {
-            match shared.orders.queue.filter(|(ticket, _)| Some(*ticket) == shared.status.ticket) {
-                Some((_, 0)) => break true,
-                _ if self.exam.is_none() && shared.last_page.elapsed() >= LINGER => break false,
-                Some((_, position)) => {
-                    let text =
-                        format!("Waiting for room on your teacher's machine. You're number {position} in the queue.");
-                    app.show("activity", text.into());
-                }
-                None => {}
-            }
-            shared = self.ordered.wait(shared).unwrap_or_else(PoisonError::into_inner);
-        };
-
-        // The wait wasn't idleness.
-        shared.last_input = Instant::now();
-        drop(shared);
-        let turn = Turn(self);
-        if has_room { Ok(turn) } else { Err(RequestError::NotRunning) }
-    }
-
-    /// Returns the exam, if the seat is for one.
-    pub(crate) fn exam(&self) -> Option<&Exam> {
-        self.exam.as_ref()
-    }
 }
 
 /// Returns what the class learns about the open lab, and lowers a hand that the teacher has answered.
@@ -305,9 +199,4 @@ fn progress_of(active: &lab_learner::active_lab::ActiveLab, helped: u32) -> Opti
     lab_learner::class::lower_answered_hand(helped);
     let student = active.progress_file.student(now())?;
     Some(lab_learner::class::state::of(student, &active.progress_file, active))
-}
-
-fn report(status: &Status) {
-    // If the host has gone, the input ends too.
-    let _ = writeln!(std::io::stdout(), "{}", json!(status));
 }

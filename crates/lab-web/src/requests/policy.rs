@@ -1,8 +1,8 @@
 //! Which requests a seat carries out. The match has no default, so a new request has to be decided here.
 
-use super::Seat;
 use crate::message::ClientMessage;
 use crate::requests::error::{RequestError, Result};
+use crate::seat_state::Seat;
 use crate::state::lock;
 use lab_learner::hosted::Clock;
 
