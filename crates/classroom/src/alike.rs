@@ -173,7 +173,8 @@ fn among(assignment: &Assignment, edition: &Edition, submissions: Vec<&Submissio
         return copies;
     }
 
-    let known = known(edition);
+    let drawn = last.keys().filter_map(|id| assignment.drawn_edition(id));
+    let known = BTreeSet::from_iter(drawn.flat_map(|own| known(&own)).chain(known(edition)));
     let mut sheets = Vec::new();
     for (id, submission) in last {
         let mut distinctive = features(assignment, submission);

@@ -274,15 +274,21 @@ fn an_incident_is_judged_live_and_its_cause_is_never_sent() {
     for command in &edition.exercises[1].step().solution {
         ada.run(&command.node, &command.line);
     }
-    // Bob opens his incident, and leaves it as it is.
-    let untouched = bob.read_assignment().remove(1);
-    bob.open(&untouched);
+    // Coming back to a solved task, and undoing it, costs nothing.
+    ada.does(json!({ "do": "close" }));
+    ada.open(&incident);
+    ada.does(with(&incident, "reset"));
+
+    // Bob looks at both tasks, and leaves them as they are.
+    let tasks = bob.read_assignment();
+    [1, 0, 1].into_iter().for_each(|at| bob.open(&tasks[at]));
     for (id, mut student) in [("ada", ada), ("bob", bob)] {
         student.does(json!({ "do": "finish" }));
         host.until_seat(id, "handed in");
     }
 
     assert_eq!(host.end(Signal::SIGINT), Some(0));
+    teacher.expect("mark list", 0, &["Nothing needs you"]);
     teacher.expect("class table .", 0, &["ada@example.edu,5,", "bob@example.edu,0,"]);
 }
 

@@ -8,7 +8,7 @@ use lab::{Diagnostic, Source};
 
 use super::custom::source_in;
 use super::exceptions::FILE;
-use super::{Assignment, Exercise};
+use super::{Assignment, Edition, Exercise};
 use crate::variant::{Choice, Choices, Values};
 use crate::{Files, digest};
 
@@ -59,6 +59,11 @@ impl Assignment {
         self.draws.contains_key(&exercise.lab.id)
     }
 
+    /// Returns a student's edition if there are draws. They differ in their texts and nodes, so no other edition can stand in for it.
+    pub(crate) fn drawn_edition(&self, student: &str) -> Option<Edition> {
+        (!self.draws.is_empty()).then(|| self.edition_of(student).ok())?
+    }
+
     /// Returns the draw of a custom lab that goes with these values, or the lab itself if it has no draws.
     pub(super) fn drawn<'s>(&'s self, source: &'s Source, values: &Values) -> &'s Source {
         let draw = self.draws.get(&source.id).zip(values.get(&placeholder_of(&source.id)));
@@ -78,6 +83,11 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::assignment::Book;
+    use crate::course::Directory;
+    use crate::marking::Evidence;
+    use crate::sheet::{self, Typed};
+    use crate::submission::{Content, Intake, RawSubmission, Upload};
+    use crate::{Roster, Student};
 
     fn folder(keys: &str, second_word: &str) -> Files {
         let mut files = Files::new();
@@ -86,18 +96,20 @@ mod tests {
             FILE,
             format!("format_version = 1\nid = 'a'\ntitle = 'A'\nexercise = [{{ from = 'a-b/x' }}]\n{keys}"),
         );
-        for (key, word) in [("1", "assam"), ("2", second_word)] {
+        for (key, word, rest) in [("1", "assam", "is all sold out"), ("2", second_word, "reaches no customer at all")] {
             let step = format!(
                 "id = 'x'\nkind = 'exercise'\nhints = ['Hm.']\nsolution = ['touch /root/{word}']\nreset = ['true']\n\
                  check = [{{ kind = 'command', run = 'ls {word}', words = 'It is there.' }}]"
             );
             files.text(
                 &format!("exercises/a-b/draws/{key}/chapter.md"),
-                format!("```exercise {{step=x}}\n{word}\n```\n"),
+                format!("```exercise {{step=x}}\n{word} {rest}\n```\n"),
             );
             files.text(
                 &format!("exercises/a-b/draws/{key}/lab.toml"),
-                format!("format_version = 1\ntitle = 'X'\ncluster = {{ managers = 1, workers = 0 }}\n[[step]]\n{step}"),
+                format!(
+                    "format_version = 1\ntitle = 'X'\ncluster = {{ managers = 1, workers = {key} }}\n[[step]]\n{step}"
+                ),
             );
         }
         files
@@ -117,7 +129,7 @@ mod tests {
         let mut tasks = Vec::new();
         for student in ["ada", "bob", "cy", "dee", "eve", "flo"] {
             let edition = frozen.edition_of(student).unwrap();
-            let task = edition.exercises[0].step().task.trim().to_owned();
+            let task = edition.exercises[0].step().task.split(' ').next().unwrap().to_owned();
             let other = if task == "assam" { "sencha" } else { "assam" };
 
             let (handout, _) = frozen.handout(&edition, Some(student));
@@ -130,6 +142,28 @@ mod tests {
             tasks.push(task);
         }
         assert!(tasks.contains(&"assam".to_owned()) && tasks.contains(&"sencha".to_owned()), "{tasks:?}");
+    }
+
+    #[test]
+    fn a_sheet_is_read_with_the_ticket_and_the_nodes_of_its_own_draw() {
+        let assignment = read(&folder(BOTH, "sencha")).unwrap();
+        let editions = ["ada", "bob", "cy", "dee", "eve", "flo"].map(|id| assignment.edition_of(id).unwrap());
+        let [small, large] = [2, 3].map(|nodes| {
+            editions.iter().find(|edition| edition.exercises[0].lab.cluster.nodes().len() == nodes).unwrap()
+        });
+
+        let typed = vec![Typed { node: "worker2".into(), line: "touch /root/sencha".into() }];
+        let answers = [("x".to_owned(), typed)].into();
+        let text = sheet::write(&assignment, large, Some(&large.student), &answers, &BTreeMap::new());
+        let raw = RawSubmission { name: "sheet.md".into(), submitted: None, content: Content::File(text.into()) };
+
+        let roster = Roster { students: vec![Student::unknown(&large.student)] };
+        let directory = Directory::new(roster.clone());
+        let upload = Upload::new(raw, "sheet.md".into(), directory.identify("sheet.md"));
+        let intake = Intake::read(&assignment, small, &directory, [upload], &BTreeMap::new(), true);
+        assert_eq!(intake.submissions[0].notes, []);
+        assert_eq!(intake.submissions[0].sheet.as_ref().unwrap().answers["x"][0].node, "worker2");
+        assert_eq!(Evidence::new(&assignment, small, &roster, intake).messages, BTreeMap::new());
     }
 
     #[test]

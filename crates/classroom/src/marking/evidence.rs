@@ -65,7 +65,7 @@ pub struct Evidence {
     pub(super) attempts: BTreeMap<String, Vec<Attempt>>,
     pub(super) alike: Vec<Alike>,
     pub(super) matches: Vec<alike::Match>,
-    pub(super) messages: BTreeMap<String, String>,
+    pub(crate) messages: BTreeMap<String, String>,
     /// The positions of each student's submissions in the intake.
     by_student: BTreeMap<String, Vec<usize>>,
     /// The digests of each submission's answers, by exercise or question.
@@ -289,15 +289,20 @@ pub(super) fn digest_of<'a>(parts: impl IntoIterator<Item = &'a str>) -> String 
 
 /// Returns what each student wrote to the teacher, in any of their submissions.
 fn messages(assignment: &Assignment, edition: &Edition, intake: &Intake) -> BTreeMap<String, String> {
-    let blank = sheet::write(assignment, edition, None, &BTreeMap::new(), &BTreeMap::new());
-    let wording = Wording::of(&blank);
+    let blank_of = |edition: &Edition| sheet::write(assignment, edition, None, &BTreeMap::new(), &BTreeMap::new());
+    let blank = blank_of(edition);
+    let common = Wording::of(&blank);
 
     let mut messages: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (submission, origin) in intake.submissions.iter().zip(&intake.origins).filter(|(_, origin)| origin.is_own) {
         let stamp = &origin.stamp;
         let is_current =
             stamp.handed_out_by.is_none() && stamp.edition.as_ref().is_none_or(|name| assignment.is_current(name));
-        let message = origin.prose.message(&assignment.questions, is_current.then_some(&wording));
+        let drawn_blank = assignment.drawn_edition(&origin.variant).as_ref().map(blank_of);
+        let drawn = drawn_blank.as_deref().map(Wording::of);
+
+        let wording = drawn.as_ref().unwrap_or(&common);
+        let message = origin.prose.message(&assignment.questions, is_current.then_some(wording));
         if !message.is_empty() {
             let own = messages.entry(submission.student.id.clone()).or_default();
             own.retain(|earlier| !message.contains(earlier));

@@ -118,10 +118,14 @@ impl Sheet {
             return (Self::read_head(text, assignment), vec![newer]);
         }
 
+        let mut sheet = Self::read_head(text, assignment);
+        let stamp = super::Stamp::read(text);
+        let drawn = stamp.variant.as_ref().or(sheet.student.as_ref()).and_then(|id| assignment.drawn_edition(id));
+        let edition = drawn.as_ref().unwrap_or(edition);
+
         let (answers, answer_notes) = Self::read_answers(path, text, edition);
         answer_notes.iter().take(limits::NOTES).for_each(|note| slips.add(text, &answers, note));
         found.extend(answer_notes);
-        let mut sheet = Self::read_head(text, assignment);
         sheet.check_head(path, text, assignment, &mut found);
 
         if answers.is_empty() {
@@ -138,7 +142,7 @@ impl Sheet {
 
         slips.add_misnamed(&answers, assignment);
         sheet.add_answers(path, answers, assignment, &mut found);
-        if super::Stamp::read(text).handed_out_by.is_some() {
+        if stamp.handed_out_by.is_some() {
             sheet.answers.values_mut().flatten().for_each(facts::attach_earlier_release);
         }
 
