@@ -49,4 +49,12 @@ fn service_follows_its_tag_but_skips_rolled_back_images() {
     release(&cluster, "3.0");
     cluster.until(state, |state| state.trim() == "completed");
     assert_eq!(cluster.docker(&once).code, Some(0));
+
+    // The tag returns to an earlier image while the watcher is down.
+    cluster.ok("manager1 service rm redeploy");
+    cluster.until("manager1 ps -q --filter name=redeploy", |printed| printed.trim().is_empty());
+    release(&cluster, "2.0");
+    assert_eq!(cluster.docker(&once).code, Some(1));
+    cluster.ok(&format!("manager1 service create -q --name redeploy {redeploy}"));
+    await_log("has moved");
 }

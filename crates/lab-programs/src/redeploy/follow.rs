@@ -1,7 +1,7 @@
 //! Decides whether to update a service, given the service's state and the digest that its image tag currently points
 //! to. This module does no I/O.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -25,8 +25,8 @@ pub struct Followed {
 /// The image digests of a service's tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tasks {
-    /// The digests of all tasks, including old ones.
-    pub digests: BTreeSet<String>,
+    /// The digests of all tasks, including old ones, each with the time at which its newest task was created.
+    pub digests: BTreeMap<String, String>,
     /// The digests of the tasks whose desired state is `running`.
     pub running: BTreeSet<String>,
 }
@@ -41,7 +41,8 @@ impl Tasks {
             if task["DesiredState"] == "running" {
                 all.running.insert(digest.clone());
             }
-            all.digests.insert(digest);
+            let newest = all.digests.entry(digest).or_default();
+            *newest = task["CreatedAt"].as_str().unwrap_or_default().max(newest).to_owned();
         }
         all
     }
@@ -101,7 +102,7 @@ impl Followed {
     /// same source code gives the same digest. Even with `back`, the service doesn't return to an image that it was
     /// rolled back from.
     ///
-    /// Set `moved` if this program saw the tag change to `now`. Such a change is deliberate, so the service is then
+    /// Set `moved` if the tag has changed to `now` since the service last followed it. Such a change is deliberate, so the service is then
     /// updated regardless of which images it ran before.
     pub fn step(&self, now: &str, tasks: &Tasks, back: bool, moved: bool) -> Step {
         if matches!(self.update.as_str(), "updating" | "rollback_started") {
@@ -117,7 +118,7 @@ impl Followed {
             return if self.update.ends_with("paused") { Step::Stuck } else { Step::Wait };
         }
 
-        let ran_before = tasks.digests.contains(now);
+        let ran_before = tasks.digests.contains_key(now);
         if moved || !ran_before {
             return Step::Update;
         }
@@ -125,6 +126,15 @@ impl Followed {
             return Step::RolledBack;
         }
         if back { Step::Update } else { Step::Older }
+    }
+
+    /// Returns whether a tag that points to `now` moved while nobody was watching. The service is pinned to what the tag pointed to
+    /// at its last update, so only a rollback explains a difference otherwise.
+    pub fn has_missed_move(&self, now: &str, tasks: &Tasks) -> bool {
+        let others = tasks.digests.iter().filter(|(digest, _)| Some(*digest) != self.digest.as_ref());
+        let left = others.max_by_key(|(_, created)| *created).map(|(digest, _)| digest.as_str());
+        let was_rolled_back = self.update.starts_with("rollback_") && left == Some(now);
+        self.digest.as_deref() != Some(now) && !was_rolled_back
     }
 }
 
@@ -142,8 +152,8 @@ mod tests {
 
     /// Returns the tasks of a service that runs the digest `now`, and ran `old` and `bad` before.
     fn tasks() -> Tasks {
-        let task = |digest: &str, desired: &str| json!({ "DesiredState": desired, "Spec": { "ContainerSpec": { "Image": format!("r:5000/shop:1@{digest}") } } });
-        Tasks::read(&json!([task("old", "shutdown"), task("bad", "shutdown"), task("now", "running")]))
+        let task = |digest: &str, desired: &str, created: &str| json!({ "DesiredState": desired, "CreatedAt": created, "Spec": { "ContainerSpec": { "Image": format!("r:5000/shop:1@{digest}") } } });
+        Tasks::read(&json!([task("old", "shutdown", "1"), task("bad", "shutdown", "2"), task("now", "running", "3")]))
     }
 
     #[test]
@@ -200,6 +210,16 @@ mod tests {
         assert_eq!(step("completed"), Step::Update, "the tag was moved back deliberately");
         assert_eq!(step("rollback_completed"), Step::Update);
         assert_eq!(step("updating"), Step::Wait);
+    }
+
+    #[test]
+    fn a_move_before_the_first_poll_is_noticed_unless_it_was_rolled_back() {
+        let has_moved =
+            |digest, update| service("r:5000/shop:1@now", update).unwrap().has_missed_move(digest, &tasks());
+
+        assert!(has_moved("old", "completed") && has_moved("bad", "completed"));
+        assert!(has_moved("old", "rollback_completed"));
+        assert!(!has_moved("bad", "rollback_completed") && !has_moved("now", "completed"));
     }
 
     #[test]

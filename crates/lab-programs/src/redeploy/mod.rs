@@ -134,6 +134,7 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
     let mut redeploy = Redeploy {
         docker,
         back: options.back,
+        is_watching: !options.once,
         services: options.services,
         last_logged: BTreeMap::new(),
         last_digests: BTreeMap::new(),
@@ -162,6 +163,8 @@ struct LastDigest {
 struct Redeploy {
     docker: Docker,
     back: bool,
+    /// Whether it polls for ever, and so answers for every move of a tag, also one during its own restart.
+    is_watching: bool,
     /// The services to keep up to date. If empty, all services with the autoredeploy label are kept up to date.
     services: Vec<String>,
     /// The last message logged for each service, used to suppress repeats.
@@ -314,8 +317,10 @@ impl Redeploy {
         };
 
         // Once the tag has moved, that is remembered across polls until an update succeeds.
-        let last = self.last_digests.get(&service.name);
-        let moved = last.is_some_and(|last| last.moved || last.digest != tag_digest);
+        let moved = match self.last_digests.get(&service.name) {
+            Some(last) => last.moved || last.digest != tag_digest,
+            None => self.is_watching && service.has_missed_move(tag_digest, &tasks),
+        };
         let step = service.step(tag_digest, &tasks, self.back, moved);
 
         let result = if step == Step::Update { self.update(service, tag_digest, credentials) } else { Ok(()) };
