@@ -4,7 +4,7 @@
 use std::fs;
 
 use lab::{Lab, NewOutput};
-use lab_runner::book::Book;
+use lab_runner::book::BookBuilder;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::samples::Samples;
@@ -44,7 +44,7 @@ fn build(page: &str, samples: &str) -> Result<[String; 2], CliError> {
         fs::write(path, text).unwrap();
     }
 
-    let mut book = Book::load(&Content::Folder(root.path().into()), false)?;
+    let mut book = BookBuilder::load(&Content::Folder(root.path().into()), false)?;
     let built = book.preview()?;
     Ok(["shop.html", "page.html"].map(|name| fs::read_to_string(built.join(name)).unwrap()))
 }
@@ -67,7 +67,7 @@ fn building_replaces_an_earlier_build_and_nothing_else() {
     let (_top, content) = notes(&[("src/old.png", "")]);
     let root = content.folder().unwrap();
     let build_in = |dest: &str| {
-        let mut book = Book::load(&content, false)?;
+        let mut book = BookBuilder::load(&content, false)?;
         let out = book.output(Some(&root.join(dest)), Vec::new())?;
         book.build(&out)?.0.commit()
     };
@@ -98,7 +98,7 @@ fn no_path_in_a_book_leaves_its_root() {
         ("src/page.md", "{{#include ../../secret}}"),
     ] {
         let (top, content) = notes(&[file]);
-        let error = Book::load(&content, false).err().unwrap().to_string();
+        let error = BookBuilder::load(&content, false).err().unwrap().to_string();
         assert!(error.contains("outside the"), "{file:?}: {error}");
         assert_eq!(fs::read_dir(&top).unwrap().count(), 2);
     }
@@ -106,7 +106,7 @@ fn no_path_in_a_book_leaves_its_root() {
     for target in ["../../secret", "../../absent"] {
         let (top, content) = notes(&[]);
         std::os::unix::fs::symlink(target, top.path().join("notes/src/link")).unwrap();
-        assert!(Book::load(&content, false).is_err() && Book::load(&content, true).is_ok(), "{target}");
+        assert!(BookBuilder::load(&content, false).is_err() && BookBuilder::load(&content, true).is_ok(), "{target}");
     }
 }
 
@@ -117,7 +117,7 @@ fn broken_includes_are_named_with_their_lines() {
     let (_top, content) =
         notes(&[("src/page.md", page), ("src/a.yml", "# ANCHOR: web\nweb:\n"), ("src/b.md", "{{#include b.md}}")]);
 
-    let broken = Book::load(&content, false).unwrap().broken_includes;
+    let broken = BookBuilder::load(&content, false).unwrap().broken_includes;
 
     assert_eq!(
         Vec::from_iter(broken.iter().map(|line| line.split_once("/notes/src/").unwrap().1)),

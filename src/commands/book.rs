@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
-use lab_runner::book::{Book, links};
+use lab_runner::book::{BookBuilder, links};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_web::online;
@@ -59,7 +59,7 @@ fn build_book(content: &Content, dest: Option<&Path>, machine: Option<&Path>) ->
     }
 
     let default_dest = content.folder().is_none().then_some(Path::new("swarmlab-book"));
-    let mut book = Book::load(content, true)?;
+    let mut book = BookBuilder::load(content, true)?;
     book.broken_includes.iter().for_each(|broken| eprintln!("Warning: {broken}"));
     let out = book.output(dest.or(default_dest), inputs)?;
     let (batch, html) = book.build(&out)?;
@@ -86,7 +86,7 @@ fn check_book(content: &Content, built: Option<&Path>) -> Result<ExitCode, CliEr
     let found = match built {
         Some(built) => check_links(built)?,
         None => {
-            let mut book = Book::load(content, true)?;
+            let mut book = BookBuilder::load(content, true)?;
             let mut found = check_links(&book.preview()?)?;
             found.broken.append(&mut book.broken_includes);
             found

@@ -21,7 +21,7 @@ use lab_teach::assignment::roster_suggestion;
 use lab_teach::gradebook::{REPORTS, Store};
 use lab_teach::grader::download::{Download, Expectation, unused_time};
 use lab_teach::grader::{Examined, GradeOptions, Shard, reports};
-use lab_teach::marking::{self, Book, Marker};
+use lab_teach::marking::{self, Marker, OpenGradebook};
 
 mod summary;
 
@@ -187,7 +187,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 /// What one run grades.
 struct Work {
     download: Download,
-    book: Book,
+    book: OpenGradebook,
     scope: Scope,
     out: OutputDir,
     /// The ids of the students whose times the teacher has listed.
@@ -209,7 +209,7 @@ fn gather(args: &Args, class: &mut Class, content: &Content) -> Result<Work, Cli
         out.check(&reports::OF_CLASS)?;
     }
 
-    let mut book = Book::open(store, class, &marking::default_author())?;
+    let mut book = OpenGradebook::open(store, class, &marking::default_author())?;
     book.is_trial = scope == Scope::Submission || args.shard.is_some();
     if !book.is_trial || args.folder.is_none() {
         let usual = Store::open(&class.folder, None)?;

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use crate::commands::args::LabsDir;
 use lab_learner::access_key::{self, Access};
 use lab_learner::progress_file::ProgressFile;
-use lab_runner::book::Book;
+use lab_runner::book::BookBuilder;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::listener::ShutdownSignal;
@@ -86,7 +86,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
 }
 
 fn build_pages(source: &Source) -> Result<Files, CliError> {
-    let mut book = Book::load(&source.content, source.named.is_none())?;
+    let mut book = BookBuilder::load(&source.content, source.named.is_none())?;
     Files::read(&book.preview()?).map_err(CliError::io("cannot read the built book"))
 }
 

@@ -20,7 +20,7 @@ use lab_sandbox::seat::Seat;
 use lab_teach::gradebook::{REPORTS, Store};
 use lab_teach::grader::download::{Download, Expectation};
 use lab_teach::grader::{Examined, reports};
-use lab_teach::marking::{Book, Marker, default_author};
+use lab_teach::marking::{Marker, OpenGradebook, default_author};
 
 /// Adds these students' exams to the gradebook of the assignment in `folder`, and writes its reports. Doing so again changes nothing.
 /// `dir` is the hosted class's directory.
@@ -44,7 +44,7 @@ pub fn collect(folder: &Path, content: &Content, dir: &Path, seats: &[(Student, 
         Download::open(&sheets, &mut class, Expectation { gradebook: Some(&store), ..Expectation::default() })?;
     download.record(&sheets, &class, &store, &reports::previous(&folder.join(REPORTS)))?;
 
-    let book = Book::open(store, &class, &default_author())?;
+    let book = OpenGradebook::open(store, &class, &default_author())?;
     let download = Download::recall(&mut class, &book.store, &book.log)?;
     let examined = Examined::read(&class, download, &std::env::temp_dir())?;
     let mut replays = book.store.replays()?;

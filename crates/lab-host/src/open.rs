@@ -22,7 +22,7 @@ use crate::pages::teacher;
 use crate::store::{self, Saved};
 use crate::{capacity, collect, tls};
 use lab_learner::hosted::exam::Record;
-use lab_runner::book::Book;
+use lab_runner::book::BookBuilder;
 use lab_runner::error::CliError;
 use lab_runner::listener::ShutdownSignal;
 use lab_teach::grader::Shard;
@@ -229,7 +229,7 @@ async fn listen(
 fn read_book(material: &Material) -> Result<Files, CliError> {
     lab_web::check_libraries().map_err(|missing| CliError::usage(missing.to_string()))?;
     // The host is root, so it runs no program that a book names.
-    let mut book = Book::load(&material.content, false)?;
+    let mut book = BookBuilder::load(&material.content, false)?;
     let files = Files::read(&book.preview()?).map_err(CliError::io("cannot read the built book"))?.hosted();
     Ok(if material.exam.as_ref().is_none_or(|exam| exam.book) { files } else { files.without_book() })
 }

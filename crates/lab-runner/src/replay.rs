@@ -24,7 +24,7 @@ use crate::answer::doubt::Doubt;
 use crate::content::Content;
 use crate::error::CliError;
 use crate::executor::{
-    Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, too_slow, verify_step,
+    ClusterSnapshot, Executor, ExecutorState, Proof, StartError, boot, cluster_spec, too_slow, verify_step,
 };
 use crate::executor::{Haste, Pace, answer_shell, background, parts};
 use crate::worker_pool::{self, Jobs, Semaphore};
@@ -64,7 +64,7 @@ pub struct Replayer<'a> {
     /// The only outside images that answers can use.
     images: Vec<String>,
     /// Saved starting states, by [`start_key`]. Each is set once saving it has succeeded or failed.
-    starts: BTreeMap<String, OnceLock<Option<(Snapshot, ExecutorState)>>>,
+    starts: BTreeMap<String, OnceLock<Option<(ClusterSnapshot, ExecutorState)>>>,
 }
 
 /// A job of [`Replayer::run_all`].
@@ -246,7 +246,7 @@ impl<'a> Replayer<'a> {
         key: &str,
         exercise: &Exercise,
         fixtures: Option<&Files>,
-    ) -> Option<(Snapshot, ExecutorState)> {
+    ) -> Option<(ClusterSnapshot, ExecutorState)> {
         // Boot this cluster with `strict` off, because the disks of a strict cluster can't be copied from outside.
         // Strict mode limits untrusted commands, and only the lab author's commands run here.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
@@ -255,7 +255,7 @@ impl<'a> Replayer<'a> {
         let before = exercise.before();
 
         let snapshot = match executor.prepare(&before, Some(&snapshot_step(exercise)), &mut |_| {}) {
-            Ok(()) => Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten(),
+            Ok(()) => ClusterSnapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten(),
             Err(_) => None,
         };
 
@@ -362,8 +362,8 @@ impl<'a> Replayer<'a> {
         work: impl FnOnce(&mut Executor<'_>, &dyn Cluster, Duration) -> Result<T, EngineError>,
     ) -> Result<T, StartError> {
         let lacks = |feature: &str| self.engine.lacks(feature);
-        let (cluster, began, saved_state) = match self.boot_saved(exercise, fixtures) {
-            Some((cluster, began, saved_state)) => (cluster, began, Some(saved_state)),
+        let (cluster, began, executor_state) = match self.boot_saved(exercise, fixtures) {
+            Some((cluster, began, executor_state)) => (cluster, began, Some(executor_state)),
             None => {
                 let (cluster, began) = self.boot(&self.spec(exercise, fixtures)?)?;
                 (cluster, began, None)
@@ -371,9 +371,9 @@ impl<'a> Replayer<'a> {
         };
 
         let mut executor = Executor::for_grading(&*cluster, &lacks);
-        let prepared = match saved_state {
-            Some(saved_state) => {
-                executor.restore_state(saved_state);
+        let prepared = match executor_state {
+            Some(executor_state) => {
+                executor.restore_state(executor_state);
                 Ok(())
             }
             None => executor.prepare_with_parts(&exercise.before(), earlier_parts, Some(exercise.step())),
@@ -395,7 +395,7 @@ impl<'a> Replayer<'a> {
             return None;
         }
 
-        let (snapshot, saved_state) = self.starts.get(&start_key(exercise, fixtures))?.get()?.as_ref()?;
+        let (snapshot, executor_state) = self.starts.get(&start_key(exercise, fixtures))?.get()?.as_ref()?;
         let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
         let (cluster, began) = self.boot(&spec).ok()?;
 
@@ -410,7 +410,7 @@ impl<'a> Replayer<'a> {
             let _ = cluster.shutdown();
             return None;
         }
-        Some((cluster, began, saved_state.clone()))
+        Some((cluster, began, executor_state.clone()))
     }
 
     /// Returns the specification of a uniquely named cluster for this exercise.

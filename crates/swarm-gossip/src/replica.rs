@@ -55,13 +55,13 @@ impl Fresh {
 }
 
 /// The records that a snapshot lists, which are all that exist as of version `through`.
-struct Snapshot {
+struct Listing {
     generation: u64,
     through: u64,
     keys: BTreeSet<Key>,
 }
 
-impl Snapshot {
+impl Listing {
     /// Returns whether the snapshot shows that the owner has removed a stored entry.
     fn removes(&self, key: &Key, stored: &StoredEntry) -> bool {
         !self.keys.contains(key) && stored.generation == self.generation && stored.version <= self.through
@@ -155,7 +155,7 @@ impl Replica {
 
         // A `whole` delta is a snapshot of all the owner's records, so it removes older records that it doesn't list.
         let is_new_snapshot = whole && through > self.complete;
-        let snapshot = is_new_snapshot.then(|| Snapshot {
+        let snapshot = is_new_snapshot.then(|| Listing {
             generation: self.generation,
             through,
             keys: entries.iter().map(|entry| entry.update.key()).collect(),

@@ -14,7 +14,7 @@ use super::actions::{self, Actions};
 use super::daemon::{self, Daemon};
 use super::formation::{self, Joiner};
 use super::local_docker;
-use super::saved_state::SavedState;
+use super::resume_record::ResumeRecord;
 use super::stopped::{self, BootDisks};
 use super::{
     Cluster, ClusterSpec, Command, EngineError, ExecOptions, ExecResult, Fault, FaultState, Forwards, ImageAccess,
@@ -169,7 +169,7 @@ pub fn boot(
         share: None,
     };
     let saved = match &spec.snapshot {
-        Some(snapshot) => SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()))?,
+        Some(snapshot) => ResumeRecord::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()))?,
         None => saved_on_disks,
     };
 
@@ -265,7 +265,7 @@ impl SandboxCluster {
     fn bring_up(
         &self,
         spec: &ClusterSpec,
-        saved: Option<SavedState>,
+        saved: Option<ResumeRecord>,
         booted: jiff::Timestamp,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), EngineError> {
@@ -377,16 +377,16 @@ impl SandboxCluster {
         Ok(())
     }
 
-    /// Writes the current faults to the lab's saved state, so that they are reapplied when the lab resumes after this
-    /// machine loses power. A temporary cluster has no saved state.
+    /// Writes the current faults to the lab's resume record, so that they are reapplied when the lab resumes after this
+    /// machine loses power. A temporary cluster has no resume record.
     fn save_faults(&self) -> Result<(), EngineError> {
         self.record_action();
         let dir = self.sandbox.disk_dir()?;
         if dir.join(state::KEPT).exists() { self.state().write(&dir) } else { Ok(()) }
     }
 
-    fn state(&self) -> SavedState {
-        SavedState::while_running(self, self.record.playground)
+    fn state(&self) -> ResumeRecord {
+        ResumeRecord::while_running(self, self.record.playground)
     }
 
     /// Lets each node that is up keep its tasks at its next boot, if the engine supports that.

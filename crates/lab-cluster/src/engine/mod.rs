@@ -29,7 +29,7 @@ pub mod formation;
 mod local_docker;
 mod node_shell;
 mod remote;
-mod saved_state;
+mod resume_record;
 mod stdio_relay;
 mod stopped;
 pub mod view;

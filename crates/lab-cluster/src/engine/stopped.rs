@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::daemon::Daemon;
-use super::saved_state::SavedState;
+use super::resume_record::ResumeRecord;
 use super::{ClusterSpec, EngineError, NodePlan};
 use lab_sandbox::disks::DiskStore;
 use lab_sandbox::{SandboxError, state};
@@ -20,19 +20,19 @@ pub fn halted(name: &str) -> Result<bool, EngineError> {
 /// Returns whether the cluster with this name still has disks but ended without a clean stop, as after a power loss.
 pub fn was_interrupted(name: &str) -> bool {
     let store = DiskStore::open().ok().filter(|store| store.is_stopped(name));
-    store.is_some_and(|store| matches!(SavedState::read(&store.dir_of(name)), Ok(Some(saved)) if saved.running))
+    store.is_some_and(|store| matches!(ResumeRecord::read(&store.dir_of(name)), Ok(Some(saved)) if saved.running))
 }
 
 /// Returns the engine that wrote this cluster's disks, if it has readable disks that record one.
 pub fn engine_of_disks(name: &str) -> Option<String> {
     let dir = DiskStore::open().ok()?.dir_of(name);
-    SavedState::read(&dir).ok()??.engine
+    ResumeRecord::read(&dir).ok()??.engine
 }
 
 /// Returns the nodes of the stopped playground with this name, if there is one.
 pub fn stopped_playground(name: &str) -> Option<Vec<NodePlan>> {
     let store = DiskStore::open().ok().filter(|store| !name.contains(['/', '.']) && store.is_stopped(name))?;
-    SavedState::read(&store.dir_of(name)).ok()??.playground
+    ResumeRecord::read(&store.dir_of(name)).ok()??.playground
 }
 
 /// See [`DiskStore::cut_power`].
@@ -56,7 +56,7 @@ pub fn check_name(spec: &ClusterSpec) -> Result<(), EngineError> {
     }
 
     let dir = DiskStore::open()?.dir_of(name);
-    SavedState::read(&dir).map_err(|error| SandboxError::Refused(error.with_remedy("use another name")))?;
+    ResumeRecord::read(&dir).map_err(|error| SandboxError::Refused(error.with_remedy("use another name")))?;
     Err(EngineError::Spec(format!(
         "a stopped cluster is named {name:?}: use another name, or delete it with `swarmlab disk rm {name}`"
     )))
@@ -73,7 +73,7 @@ pub struct BootDisks {
     /// The directory that holds the disks, or `None` if they are in the state directory.
     pub dir: Option<PathBuf>,
     /// The state to restore, if the cluster resumes.
-    pub saved: Option<SavedState>,
+    pub saved: Option<ResumeRecord>,
 }
 
 /// Finds a persistent cluster's disks if the cluster is resuming. Otherwise deletes its old disks.
@@ -94,14 +94,14 @@ pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, Eng
     Ok(BootDisks { dir: store.separate_dir_of(&spec.name), saved })
 }
 
-/// Reads a lab's saved state and checks that this cluster can boot from its disks. Nothing is changed.
-fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Option<SavedState>, SandboxError> {
+/// Reads a lab's resume record and checks that this cluster can boot from its disks. Nothing is changed.
+fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Option<ResumeRecord>, SandboxError> {
     let command = match spec.playground {
         true => "`swarmlab cluster up` for a new playground",
         false => "`swarmlab start`, which rebuilds the lab from your saved progress",
     };
     let rebuild = format!("move {} somewhere else and run {command}", dir.display());
-    let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
+    let saved = ResumeRecord::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
     let Some(saved) = saved else { return Ok(None) };
 
     check_engine(&saved, dir, daemon)?;
@@ -119,7 +119,7 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     Ok(Some(saved))
 }
 
-fn check_engine(saved: &SavedState, dir: &Path, daemon: &dyn Daemon) -> Result<(), SandboxError> {
+fn check_engine(saved: &ResumeRecord, dir: &Path, daemon: &dyn Daemon) -> Result<(), SandboxError> {
     // Release 0.1.0 didn't record the engine, and kept disks on every engine except `docker`.
     let is_compatible = saved.engine.as_ref().map_or(daemon.stores_disks_in(dir), |engine| engine == daemon.engine());
     if !is_compatible {
@@ -155,9 +155,9 @@ pub fn move_to_persistent(store: &DiskStore) {
         tracing::warn!(%error, "couldn't delete the disks that earlier labs left behind");
     }
 
-    // Skip a lab whose saved state is damaged or from a newer swarmlab. The problem is reported when the lab is
+    // Skip a lab whose resume record is damaged or from a newer swarmlab. The problem is reported when the lab is
     // resumed.
-    for name in store.unmoved().into_iter().filter(|name| SavedState::read(&store.dir_of(name)).is_ok()) {
+    for name in store.unmoved().into_iter().filter(|name| ResumeRecord::read(&store.dir_of(name)).is_ok()) {
         let to = store.path().display();
         match store.move_lab(&name) {
             Ok(displaced) => {

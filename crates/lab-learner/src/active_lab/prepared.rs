@@ -1,4 +1,4 @@
-//! A cache of cluster [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again.
+//! A cache of cluster [snapshots](ClusterSnapshot), so that `start --at` and `reset` don't have to run the same steps again.
 //! Snapshots contain none of the learner's changes, because they are taken before the learner gets access to the
 //! cluster. If a snapshot can't be restored, its entry is left empty to record the failure. The cache can be deleted at
 //! any time.
@@ -13,7 +13,7 @@ use lab::{CheckKind, Lab, Step};
 use sha2::{Digest, Sha256};
 
 use lab_cluster::engine::{Cluster, EngineError};
-use lab_runner::executor::Snapshot;
+use lab_runner::executor::ClusterSnapshot;
 use lab_sandbox::{SandboxError, build_identity, cache_dir, state};
 
 /// The maximum number of cache entries. In the online book, they take up memory.
@@ -61,10 +61,10 @@ impl Entry {
     }
 
     /// Returns the snapshot to boot from, if there is a usable one.
-    pub fn snapshot(&self) -> Option<Snapshot> {
+    pub fn snapshot(&self) -> Option<ClusterSnapshot> {
         // Otherwise, another lab could evict the entry during the boot.
         let _ = mark_used(&self.0, SystemTime::now());
-        Snapshot::open(&self.0)
+        ClusterSnapshot::open(&self.0)
     }
 
     /// Takes a snapshot of a cluster that has just been prepared.
@@ -78,7 +78,7 @@ impl Entry {
         // Labs with different state directories share this cache, and may save at the same time.
         let partial = self.0.with_file_name(format!("partial-{}", std::process::id()));
         state::remove(&partial)?;
-        if Snapshot::take(cluster, &steps.iter().collect::<Vec<_>>(), &partial)?.is_none() {
+        if ClusterSnapshot::take(cluster, &steps.iter().collect::<Vec<_>>(), &partial)?.is_none() {
             return Ok(());
         }
         match fs::rename(&partial, &self.0) {

@@ -20,7 +20,7 @@ use lab_cluster::engine::{self, ClusterSpec, ImageAccess, ImageSource, Lifetime,
 use lab_cluster::home;
 use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
-use lab_runner::executor::{Event, Executor, RestoreError, Snapshot, StartError, boot, cluster_spec};
+use lab_runner::executor::{ClusterSnapshot, Event, Executor, RestoreError, StartError, boot, cluster_spec};
 
 /// A snapshot is saved only if preparing the lab took longer than this. For a lab that is quick to prepare, running the
 /// steps again is better, because a snapshot doesn't include the memory of running processes.
@@ -161,7 +161,7 @@ enum SnapshotError {
 fn boot_snapshot(
     active: &ActiveLab,
     spec: &ClusterSpec,
-    snapshot: &Snapshot,
+    snapshot: &ClusterSnapshot,
     last: Option<&Step>,
     next: Option<&Step>,
 ) -> Result<(), SnapshotError> {

@@ -32,9 +32,9 @@ const IGNORED: &[&str] = &[
 
 /// The size and change time of each file, by path.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Snapshot(BTreeMap<String, (u64, i64, i64)>);
+pub struct FileStamps(BTreeMap<String, (u64, i64, i64)>);
 
-impl Snapshot {
+impl FileStamps {
     /// Takes a snapshot of the files under [`ROOTS`] and of `extra_paths`, which may be anywhere.
     pub fn take(extra_paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let mut snapshot = Self::default();

@@ -26,7 +26,7 @@ use super::edits::{self, edited_files, editor_is_open};
 use super::keyboard::Consumed;
 use super::lookup::{self, AsOf};
 use super::relay::{self, Request};
-use super::snapshot::Snapshot;
+use super::snapshot::FileStamps;
 use super::{DIR, Event, Header, MAX_FILE, MAX_READ, MODE, input, now, restore_script, variables};
 
 /// The maximum number of bytes of a command's piped input that are recorded.
@@ -77,7 +77,7 @@ pub fn record_file(path: &Path) -> io::Result<()> {
 /// Like [`record_file`], for the files and directories that swarmlab has copied to this node. A failure is only a warning.
 pub fn record_copies(paths: &[PathBuf]) {
     if !paths.is_empty() && Path::new(DIR).is_dir() {
-        let files = Vec::from_iter(Snapshot::of(paths).paths());
+        let files = Vec::from_iter(FileStamps::of(paths).paths());
         warn(Journal::open().and_then(|journal| journal.append_saved(&files)));
     }
 }
@@ -100,7 +100,7 @@ fn read(offset: u64) -> io::Result<()> {
         Some(id) => id,
         None => {
             // Files that already exist are part of the exercise, not the student's work.
-            store("snapshot", &Snapshot::take([]))?;
+            store("snapshot", &FileStamps::take([]))?;
             let id = now();
             store("id", &id)?;
             id
@@ -312,7 +312,7 @@ impl Journal {
             store("outputs", &outputs)?;
         }
 
-        let Some(mut snapshot) = load::<Snapshot>("snapshot").filter(|_| !edited.is_empty()) else { return Ok(()) };
+        let Some(mut snapshot) = load::<FileStamps>("snapshot").filter(|_| !edited.is_empty()) else { return Ok(()) };
         edited.iter().for_each(|path| snapshot.watch(path));
         store("snapshot", &snapshot)
     }
@@ -320,8 +320,8 @@ impl Journal {
     /// Takes note of the changed files. If an editor `may_have_saved` them, records those that aren't a program's output. The
     /// files that it has `opened` may be outside the usual directories.
     fn scan(&self, opened: &[PathBuf], may_have_saved: bool) -> io::Result<()> {
-        let Some(before) = load::<Snapshot>("snapshot") else { return store("snapshot", &Snapshot::take([])) };
-        let after = Snapshot::take(before.paths().chain(opened.iter().cloned()));
+        let Some(before) = load::<FileStamps>("snapshot") else { return store("snapshot", &FileStamps::take([])) };
+        let after = FileStamps::take(before.paths().chain(opened.iter().cloned()));
 
         let outputs = std::cell::LazyCell::new(outputs);
         let is_edited = |path: &Path| opened.iter().any(|own| own == path) || !outputs.contains(path);
@@ -333,7 +333,7 @@ impl Journal {
     fn append_saved(&self, files: &[PathBuf]) -> io::Result<()> {
         self.append_files(files.iter().filter_map(|path| path.to_str()))?;
 
-        let Some(mut snapshot) = load::<Snapshot>("snapshot") else { return Ok(()) };
+        let Some(mut snapshot) = load::<FileStamps>("snapshot") else { return Ok(()) };
         for path in files {
             // A program may have deleted it since.
             let Ok(metadata) = fs::metadata(path) else { continue };

@@ -16,21 +16,21 @@ use job::block_on;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::CliError;
 use model::Picture;
-use observe::{Observation, Socket};
+use observe::{ClusterView, Socket};
 use spec::{Layer, Spec};
 
 /// Takes pictures of the open lab's nodes and tasks.
 pub struct Camera {
     active: ActiveLab,
     spec: Option<Spec>,
-    seen: Observation,
+    seen: ClusterView,
 }
 
 impl Camera {
     pub fn new(active: ActiveLab) -> Self {
         // `verify` reports a damaged `picture.toml`. Without one, more is withheld.
         let spec = spec::load(&active.content, active.source()).ok().flatten();
-        let seen = Observation { nodes: active.lab.cluster.nodes(), ..Observation::default() };
+        let seen = ClusterView { nodes: active.lab.cluster.nodes(), ..ClusterView::default() };
         Self { active, spec, seen }
     }
 
@@ -47,7 +47,7 @@ impl Camera {
 }
 
 /// Asks every node once, and draws the result. `seen` remembers the managers for a time when none answers.
-pub fn look(seen: &mut Observation, cluster: &dyn Cluster, layers: &[Layer]) -> Picture {
+pub fn look(seen: &mut ClusterView, cluster: &dyn Cluster, layers: &[Layer]) -> Picture {
     seen.broken = cluster.broken().unwrap_or_default();
     let running = seen.nodes.iter().filter(|name| !seen.is_off(name));
     let sockets: Vec<Socket> = running.filter_map(|name| Some((name.clone(), cluster.socket(name).ok()?))).collect();

@@ -21,7 +21,7 @@ pub type Socket = (String, PathBuf);
 
 /// Everything that is known about the cluster.
 #[derive(Default)]
-pub struct Observation {
+pub struct ClusterView {
     /// The lab's nodes, managers first.
     pub nodes: Vec<String>,
     pub broken: FaultState,
@@ -54,7 +54,7 @@ pub enum Refusal {
 /// The refusals by node name.
 pub type Refusals = BTreeMap<String, Refusal>;
 
-impl Observation {
+impl ClusterView {
     /// Records the result of [`swarm`].
     pub fn set_swarm(&mut self, answer: Result<Swarm, Refusals>) {
         match answer {

@@ -16,7 +16,7 @@ use crate::paths::resolve;
 use crate::preprocessor::Swarmlab;
 
 /// A book that is ready to be rendered.
-pub struct Book {
+pub struct BookBuilder {
     mdbook: MDBook,
     /// One line for each `{{#include}}` that mdBook can't expand. It would leave those in the page without failing.
     pub broken_includes: Vec<String>,
@@ -24,7 +24,7 @@ pub struct Book {
     scratch: tempfile::TempDir,
 }
 
-impl Book {
+impl BookBuilder {
     /// Reads a book. Only a `trusted` one may run the programs that its `book.toml` names, such as mdBook plugins, and read
     /// files outside its own directory.
     ///

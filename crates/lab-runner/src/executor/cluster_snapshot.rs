@@ -55,9 +55,9 @@ pub enum RestoreError {
 }
 
 /// A snapshot stored in a directory.
-pub struct Snapshot(PathBuf);
+pub struct ClusterSnapshot(PathBuf);
 
-impl Snapshot {
+impl ClusterSnapshot {
     /// Opens the snapshot in `dir`, if it's complete.
     pub fn open(dir: &Path) -> Option<Self> {
         dir.join(SUMMARY).exists().then(|| Self(dir.to_owned()))
@@ -113,7 +113,7 @@ impl Executor<'_> {
     /// the snapshot, and `next` is the step that will run now.
     pub fn await_restored(
         &self,
-        snapshot: &Snapshot,
+        snapshot: &ClusterSnapshot,
         last: Option<&Step>,
         next: Option<&Step>,
     ) -> Result<(), RestoreError> {

@@ -34,7 +34,7 @@ pub use answer::MAX_INPUTS;
 pub(crate) use answer::Pace;
 pub use chapter::run_chapter_with;
 pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
-pub use cluster_snapshot::{RestoreError, Snapshot};
+pub use cluster_snapshot::{ClusterSnapshot, RestoreError};
 pub use judge::{Haste, Judged, LEARNER_WAIT, too_slow};
 pub use observe::Observer;
 pub use placement::Placement;
@@ -205,8 +205,8 @@ impl<'a> Executor<'a> {
     }
 
     /// Takes over the variables and id mappings that another executor saved.
-    pub fn restore_state(&mut self, saved_state: ExecutorState) {
-        ExecutorState { saved: self.saved, bindings: self.bindings, seen_values: self.seen_values } = saved_state;
+    pub fn restore_state(&mut self, executor_state: ExecutorState) {
+        ExecutorState { saved: self.saved, bindings: self.bindings, seen_values: self.seen_values } = executor_state;
     }
 
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.

@@ -19,7 +19,7 @@ use crate::content::{Content, ContentError};
 pub use fact::Difference;
 use fact::{Facts, Key, VARIES, value};
 use lab_cluster::engine::Cluster;
-use observe::{Observation, Paths};
+use observe::{Paths, Survey};
 pub use record::{Trace, trace_chapter};
 
 const FORMAT_VERSION: u32 = 1;
@@ -159,10 +159,10 @@ impl States {
         for (node, path) in BTreeSet::from_iter(so_far.filter_map(|(key, _)| Key::of(key).file())) {
             paths.entry(node.to_owned()).or_default().push(path.to_owned());
         }
-        self.differences(&Observation::of(cluster, Some(&paths)), lab, step, stage)
+        self.differences(&Survey::of(cluster, Some(&paths)), lab, step, stage)
     }
 
-    fn differences(&self, seen: &Observation, lab: &Lab, step: &Step, stage: Stage) -> Vec<Difference> {
+    fn differences(&self, seen: &Survey, lab: &Lab, step: &Step, stage: Stage) -> Vec<Difference> {
         let done = (stage == Stage::After).then_some(step);
         let after_route = |from| self.after(lab.route(from, step).into_iter().chain(done));
         let in_order = after_route(None);

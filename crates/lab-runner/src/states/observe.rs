@@ -18,13 +18,13 @@ pub(super) type Paths = BTreeMap<String, Vec<String>>;
 
 /// What could be found out about a cluster.
 #[derive(Debug, Default)]
-pub(super) struct Observation {
+pub(super) struct Survey {
     pub facts: Facts,
     /// The kinds of object that couldn't be listed, and the nodes that couldn't be asked.
     pub unknown: BTreeSet<String>,
 }
 
-impl Observation {
+impl Survey {
     /// Observes a cluster, with only these files or else all of them.
     pub fn of(cluster: &dyn Cluster, paths: Option<&Paths>) -> Self {
         let mut seen = Self::default();

@@ -7,7 +7,7 @@ use lab::report::Report;
 use lab::{Lab, Status, Step, WaitPolicy};
 
 use super::fact::{Facts, VARIES, value};
-use super::observe::Observation;
+use super::observe::Survey;
 use super::{FORMAT_VERSION, Recorded, States};
 use crate::digest;
 use crate::executor::{Event, Executor, Listener, Options, run_chapter_with};
@@ -43,7 +43,7 @@ pub fn trace_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: 
         match event {
             Event::Step(step) if !unavailable.contains_key(&step.id) => {
                 if trace.steps.is_empty() {
-                    trace.start = Observation::of(cluster, None).facts;
+                    trace.start = Survey::of(cluster, None).facts;
                 }
                 executor.await_given(step, START_WAIT);
                 held_before = passing_conditions(&executor, step);
@@ -68,7 +68,7 @@ fn passing_conditions(executor: &Executor<'_>, step: &Step) -> Vec<String> {
 
 impl Trace {
     fn push(&mut self, cluster: &dyn Cluster, id: &str, holds: Vec<String>) {
-        let seen = Observation::of(cluster, None);
+        let seen = Survey::of(cluster, None);
 
         // What can't be seen, such as the files of a node that is off, is presumed unchanged.
         let mut facts = self.steps.last().map_or(&self.start, |last| &last.facts).clone();

@@ -32,7 +32,7 @@ fn facts(pairs: &[(&str, &str)]) -> Facts {
 /// Returns what is said about a lab that was prepared for `release`, and then got `changes`.
 fn said(stage: Stage, changes: &[(&str, &str)], unknown: &[&str]) -> String {
     let lab = lab();
-    let mut seen = Observation {
+    let mut seen = Survey {
         facts: states().after(lab.steps[..1].iter()),
         unknown: unknown.iter().map(|&part| part.into()).collect(),
     };

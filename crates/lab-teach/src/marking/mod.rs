@@ -34,7 +34,7 @@ pub fn default_author() -> String {
 }
 
 /// A gradebook, with its decisions as far as they have been read.
-pub struct Book {
+pub struct OpenGradebook {
     /// Its files.
     pub store: Store,
     /// Its decisions.
@@ -46,7 +46,7 @@ pub struct Book {
     known_files: BTreeSet<PathBuf>,
 }
 
-impl Book {
+impl OpenGradebook {
     /// Reads the decisions. `class` must have its roster.
     pub fn open(store: Store, class: &Class, author: &str) -> Result<Self, CliError> {
         let log = Log::new(&class.assignment);
@@ -85,7 +85,7 @@ pub struct Marker {
     pub examined: Examined,
     /// The marks.
     pub results: Results,
-    book: Book,
+    book: OpenGradebook,
     out: PathBuf,
     /// When the files that `examined` depends on were last changed.
     versions: Versions,
@@ -104,7 +104,10 @@ impl Marker {
         let mut class = Class::read(dir, content)?;
         let versions = versions(&class, &store);
         Download::recall_exports(&mut class, &store)?;
-        let book = Book { is_trial: author.is_none(), ..Book::open(store, &class, author.unwrap_or_default())? };
+        let book = OpenGradebook {
+            is_trial: author.is_none(),
+            ..OpenGradebook::open(store, &class, author.unwrap_or_default())?
+        };
 
         let download = Download::recall(&mut class, &book.store, &book.log)?;
         crate::freeze::select_tasks(&mut class, &download, content)?;
@@ -114,7 +117,7 @@ impl Marker {
     }
 
     /// Derives the marks of submissions that have their grades.
-    pub fn new(class: Class, mut examined: Examined, mut book: Book, out: &Path) -> Result<Self, CliError> {
+    pub fn new(class: Class, mut examined: Examined, mut book: OpenGradebook, out: &Path) -> Result<Self, CliError> {
         // Somebody may have decided something during the replays.
         book.read_new()?;
         examined.evidence.previous = reports::previous(out);
@@ -167,7 +170,7 @@ impl Marker {
     /// the course system that aren't locked.
     pub fn write_reports(&mut self, overwrite: bool) -> Result<(reports::Written, Results), CliError> {
         let out = OutputDir::open(&self.out, Kind::Grades, &self.class.inputs)?;
-        let Book { store, log, author, .. } = &self.book;
+        let OpenGradebook { store, log, author, .. } = &self.book;
         self.evidence().previous.publication(log.publications()).map(|old| store.add_publication(&old)).transpose()?;
         let mut results = self.results.clone();
         let written = reports::all(&self.class, &mut results, &Publisher { store, log, author, overwrite }, &out)?;

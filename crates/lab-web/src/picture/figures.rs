@@ -9,7 +9,7 @@ use super::{plot, svg};
 use lab_cluster::engine::Cluster;
 use lab_learner::picture::look;
 use lab_learner::picture::model::Picture;
-use lab_learner::picture::observe::Observation;
+use lab_learner::picture::observe::ClusterView;
 use lab_learner::picture::spec::{self, Spec};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -23,7 +23,7 @@ const PLOT_WAIT: Duration = Duration::from_secs(30);
 /// The figures of one run of a chapter.
 pub struct Figures {
     spec: Spec,
-    seen: Observation,
+    seen: ClusterView,
     /// By step: the SVG, or the highlighted object that wasn't there.
     drawn: BTreeMap<String, Result<String, String>>,
 }
@@ -32,7 +32,7 @@ impl Figures {
     /// Returns `None` if the lab declares no figures.
     pub fn of(content: &Content, lab: &Lab) -> Result<Option<Self>, CliError> {
         let spec = spec::load(content, lab).map_err(CliError::other)?.filter(|spec| !spec.figures.is_empty());
-        let seen = Observation { nodes: lab.cluster.nodes(), ..Observation::default() };
+        let seen = ClusterView { nodes: lab.cluster.nodes(), ..ClusterView::default() };
         Ok(spec.map(|spec| Self { spec, seen, drawn: BTreeMap::new() }))
     }
 

@@ -21,7 +21,7 @@ use lab_cluster::inspect::Swarm;
 use lab_learner::picture::draw::draw;
 use lab_learner::picture::job::{Job, block_on};
 use lab_learner::picture::model::{Picture, to_json};
-use lab_learner::picture::observe::{self, Observation, Refusals, Socket};
+use lab_learner::picture::observe::{self, ClusterView, Refusals, Socket};
 use lab_learner::picture::riddle;
 use lab_learner::picture::spec::{self, Layer, Spec};
 use lab_learner::progress_file::ProgressFile;
@@ -100,7 +100,7 @@ struct Follower<'a> {
     /// The sockets of the nodes that have had an event since they were queried.
     stale: BTreeSet<PathBuf>,
 
-    seen: Observation,
+    seen: ClusterView,
     shown: Picture,
     swarm: Job<(Result<Swarm, Refusals>, Duration)>,
     trace: Option<Trace>,
@@ -133,7 +133,7 @@ impl<'a> Follower<'a> {
             activity: (None, 0),
             faults_due: Instant::now(),
             stale: BTreeSet::new(),
-            seen: Observation { nodes, broken, ..Observation::default() },
+            seen: ClusterView { nodes, broken, ..ClusterView::default() },
             shown: Picture::default(),
             swarm: Job::default(),
             trace: None,

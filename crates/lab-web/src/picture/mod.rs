@@ -1,7 +1,7 @@
 //! The live picture of the cluster, which `page/picture` renders.
 //!
 //! ```text
-//! nodes --observe--> Observation --draw--> Picture --riddle--> the board's `picture`
+//! nodes --observe--> ClusterView --draw--> Picture --riddle--> the board's `picture`
 //!                        +--trace--> `picture:request`
 //! the lab's monitor --plot--> `picture:plots`
 //! ```

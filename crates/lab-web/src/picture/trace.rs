@@ -12,7 +12,7 @@ use crate::picture_request::Route;
 use lab_cluster::engine::{Cluster, EngineError};
 use lab_cluster::inspect::objects::Container;
 use lab_cluster::probe::{self, Answer};
-use lab_learner::picture::observe::Observation;
+use lab_learner::picture::observe::ClusterView;
 use lab_learner::picture::text::{short_id, truncated};
 
 /// The board's `picture:request` entry: the latest request.
@@ -81,7 +81,7 @@ impl Trace {
     }
 
     /// Resolves the route. A page can only name ports and services that exist, and never a URL.
-    pub fn prepare(&mut self, cluster: &dyn Cluster, seen: &Observation) -> Result<Probe, TraceError> {
+    pub fn prepare(&mut self, cluster: &dyn Cluster, seen: &ClusterView) -> Result<Probe, TraceError> {
         let node = cluster.nodes().iter().find(|node| node.name == self.node && !seen.is_off(&node.name));
         let node = node.ok_or(TraceError::NoNode)?;
 
@@ -111,7 +111,7 @@ impl Trace {
     }
 
     /// Records the outcome.
-    pub fn finish(&mut self, outcome: Outcome, seen: &Observation) {
+    pub fn finish(&mut self, outcome: Outcome, seen: &ClusterView) {
         match outcome {
             Ok((status, body)) => {
                 self.status = Some(status);
@@ -127,7 +127,7 @@ impl Trace {
     }
 
     /// Returns the ID of the task that wrote a response.
-    fn responder<'s>(&self, body: &str, seen: &'s Observation) -> Option<&'s str> {
+    fn responder<'s>(&self, body: &str, seen: &'s ClusterView) -> Option<&'s str> {
         let field = |name: &str| body.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
 
         // A container's hostname is its ID, unless its service sets another one.
@@ -178,13 +178,13 @@ fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     items.next().filter(|_| items.next().is_none())
 }
 
-fn is_published(seen: &Observation, port: u16) -> bool {
+fn is_published(seen: &ClusterView, port: u16) -> bool {
     let services = seen.swarm.iter().flat_map(|swarm| &swarm.services);
     services.flat_map(|service| &service.endpoint.ports).any(|found| found.published_port == port)
         || seen.containers().any(|(_, container)| binds(container, port))
 }
 
-fn has_service(seen: &Observation, name: &str) -> bool {
+fn has_service(seen: &ClusterView, name: &str) -> bool {
     seen.swarm.iter().flat_map(|swarm| &swarm.services).any(|service| service.spec.name == name)
         || seen.containers().any(|(_, container)| container.service() == Some(name))
 }

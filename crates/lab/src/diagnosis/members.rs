@@ -4,9 +4,9 @@ use super::{Finding, Machines, listed, mismatches};
 use crate::Check;
 use crate::humanize::amount;
 use crate::object::service::texts;
-use crate::object::snapshot::{Snapshot, text};
+use crate::object::snapshot::{Responses, text};
 
-pub(super) fn explain(machines: &dyn Machines, snapshot: &Snapshot<'_>, check: &Check) -> Option<Finding> {
+pub(super) fn explain(machines: &dyn Machines, snapshot: &Responses<'_>, check: &Check) -> Option<Finding> {
     let swarm = snapshot.swarm();
     mismatches(check, &swarm).find_map(|(property, _)| match property.key {
         "nodes" | "ready_nodes" | "active_nodes" | "workers" => outsiders(machines, snapshot),
@@ -22,7 +22,7 @@ pub(super) fn explain(machines: &dyn Machines, snapshot: &Snapshot<'_>, check: &
     })
 }
 
-fn outsiders(machines: &dyn Machines, snapshot: &Snapshot<'_>) -> Option<Finding> {
+fn outsiders(machines: &dyn Machines, snapshot: &Responses<'_>) -> Option<Finding> {
     let is_member = |id: &str| snapshot.all("/nodes").any(|node| text(node, "/ID") == id);
     let outsiders = machines.node_ids().into_iter().filter(|(_, id)| !id.as_deref().is_some_and(is_member));
     let (elsewhere, standalone): (Vec<_>, Vec<_>) = outsiders.partition(|(_, id)| id.is_some());

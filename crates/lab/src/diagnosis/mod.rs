@@ -21,7 +21,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use crate::object::service::describe;
-use crate::object::snapshot::{Snapshot, distinct, name};
+use crate::object::snapshot::{Responses, distinct, name};
 use crate::object_kind::{ObjectKind, Property};
 use crate::report::CheckReport;
 use crate::{Check, Location, Predicate, Probe, Status, Step};
@@ -84,7 +84,7 @@ impl Scene<'_> {
             (0..step.checks.len()).filter(has_failed).filter(|at| !step.checks[*at].riddle).collect();
         let Some(&first) = failed.first() else { return };
 
-        let snapshot = Snapshot::new(Self::SOURCES, self.responses);
+        let snapshot = Responses::new(Self::SOURCES, self.responses);
         let mut findings = Vec::new();
         for &index in &failed {
             let found = self.examine_check(&snapshot, step, &step.checks[index], &reports[index].seen);
@@ -116,7 +116,7 @@ impl Scene<'_> {
     }
 
     /// Compares what a failed check asks for with what is there.
-    fn examine_check(&self, snapshot: &Snapshot<'_>, step: &Step, check: &Check, seen: &str) -> Vec<Finding> {
+    fn examine_check(&self, snapshot: &Responses<'_>, step: &Step, check: &Check, seen: &str) -> Vec<Finding> {
         let object = match check.probe() {
             Probe::Object(object) => object,
             Probe::Http { url, from: Location::Node, .. } => {
@@ -155,7 +155,7 @@ impl Scene<'_> {
     }
 
     /// Looks for what keeps a service from working, whatever the exercise asks.
-    fn examine_service(&self, snapshot: &Snapshot<'_>, step: &Step, service: &Value) -> Vec<Finding> {
+    fn examine_service(&self, snapshot: &Responses<'_>, step: &Step, service: &Value) -> Vec<Finding> {
         // Reading the log is the point of an exercise that begins with a service.
         let read_log = |task: &str| (!began_with(step, service)).then(|| self.machines.last_log_line(task)).flatten();
         let findings = [
@@ -170,7 +170,7 @@ impl Scene<'_> {
     }
 
     /// Returns the services that the exercise's checks are about, and whose faults may be named.
-    fn subjects<'r>(&self, snapshot: &Snapshot<'r>, step: &Step) -> impl Iterator<Item = &'r Value> {
+    fn subjects<'r>(&self, snapshot: &Responses<'r>, step: &Step) -> impl Iterator<Item = &'r Value> {
         let is_subject = |service: &&Value| step.checks.iter().any(|check| is_about(check, service));
         snapshot.all("/services").filter(is_subject).filter(|service| !self.is_riddle(step, service))
     }

@@ -5,12 +5,12 @@ use serde_json::Value;
 use super::{Finding, Scene, tasks};
 use crate::nearest;
 use crate::object::Object;
-use crate::object::snapshot::{Snapshot, name, stack_of, text};
+use crate::object::snapshot::{Responses, name, stack_of, text};
 use crate::object_kind::ObjectKind;
 
 /// Explains why `object` is missing, if something else was evidently meant to be it. A missing service matters more than what
 /// other checks fail to get from it, so it is always named.
-pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Snapshot<'_>, object: Object<'_>) -> Option<Finding> {
+pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Responses<'_>, object: Object<'_>) -> Option<Finding> {
     let wanted = object.name;
     let kind = object.kind.name();
     let mut existing = names_of(snapshot, object.kind)?;
@@ -31,7 +31,7 @@ pub(super) fn misnamed(scene: &Scene<'_>, snapshot: &Snapshot<'_>, object: Objec
     (object.kind == ObjectKind::Service).then(|| unnamed_service(scene, new_services, wanted).unwrap_or_else(absence))
 }
 
-fn names_of<'r>(snapshot: &Snapshot<'r>, kind: ObjectKind) -> Option<Vec<&'r str>> {
+fn names_of<'r>(snapshot: &Responses<'r>, kind: ObjectKind) -> Option<Vec<&'r str>> {
     Some(match kind {
         ObjectKind::Service => snapshot.all("/services").map(name).collect(),
         ObjectKind::Stack => snapshot.all("/services").filter_map(stack_of).collect(),

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{Finding, listed, mismatches};
 use crate::Check;
 use crate::object::service::texts;
-use crate::object::snapshot::{Snapshot, name, text};
+use crate::object::snapshot::{Responses, name, text};
 
 /// Explains a route to the outside, which is a setting of a network and not of the service.
 pub(super) fn open_route(service: &Value, name: &str, check: &Check) -> Option<Finding> {
@@ -24,7 +24,7 @@ pub(super) fn open_route(service: &Value, name: &str, check: &Check) -> Option<F
 
 /// Finds the one service that is missing from the networks of `service`, or is on them and mustn't be.
 pub(super) fn wrong_peer(
-    snapshot: &Snapshot<'_>,
+    snapshot: &Responses<'_>,
     service: &Value,
     properties: &Value,
     check: &Check,

@@ -5,12 +5,12 @@ use serde_json::Value;
 use super::{Finding, listed, mismatches};
 use crate::object::placement::Constraint;
 use crate::object::service::texts;
-use crate::object::snapshot::{Snapshot, hostname, list, name, pairs, text};
+use crate::object::snapshot::{Responses, hostname, list, name, pairs, text};
 use crate::object_kind::Property;
 use crate::{Check, Predicate};
 
 /// Names the constraints that no node meets, or the allowed nodes if none of them accepts tasks.
-pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Finding> {
+pub(super) fn impossible(snapshot: &Responses<'_>, service: &Value) -> Option<Finding> {
     let name = name(service);
     let nodes: Vec<&Value> = snapshot.all("/nodes").collect();
     let constraints = constraints_of(service);
@@ -40,7 +40,12 @@ pub(super) fn impossible(snapshot: &Snapshot<'_>, service: &Value) -> Option<Fin
 }
 
 /// Explains why a service may run on other nodes than `check` asks, if it may run anywhere at all.
-pub(super) fn mistaken(snapshot: &Snapshot<'_>, service: &Value, properties: &Value, check: &Check) -> Option<Finding> {
+pub(super) fn mistaken(
+    snapshot: &Responses<'_>,
+    service: &Value,
+    properties: &Value,
+    check: &Check,
+) -> Option<Finding> {
     let constraints = constraints_of(service);
     let is_placement = |(property, wanted): &(&Property, &Predicate)| match property.key {
         "allowed_nodes" | "allows_new_worker" | "allows_new_manager" => true,

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Finding, mismatches};
 use crate::Check;
 use crate::object::service::{running, texts};
-use crate::object::snapshot::{Snapshot, hostname, list, name};
+use crate::object::snapshot::{Responses, hostname, list, name};
 
 pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Finding> {
     for (property, wanted) in mismatches(check, service) {
@@ -29,7 +29,7 @@ pub(super) fn mixed_up(service: &Value, name: &str, check: &Check) -> Option<Fin
 }
 
 /// Explains why a request to `url` got no answer, only the error `seen`, although the service mentions that port.
-pub(super) fn closed(snapshot: &Snapshot<'_>, service: &Value, url: &str, seen: &str) -> Option<Finding> {
+pub(super) fn closed(snapshot: &Responses<'_>, service: &Value, url: &str, seen: &str) -> Option<Finding> {
     let (host, port) = url.split('/').nth(2)?.rsplit_once(':')?;
     let wanted: u64 = port.parse().ok()?;
     let name = name(service);

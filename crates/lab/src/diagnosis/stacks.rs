@@ -5,12 +5,12 @@ use serde_json::Value;
 use super::{Finding, Scene, listed, mismatches};
 use crate::Check;
 use crate::object::service::describe;
-use crate::object::snapshot::{Snapshot, name, stack_of};
+use crate::object::snapshot::{Responses, name, stack_of};
 
 /// Looks at the stacks for the service `wanted`, which doesn't exist.
 pub(super) fn missing_service(
     scene: &Scene<'_>,
-    snapshot: &Snapshot<'_>,
+    snapshot: &Responses<'_>,
     wanted: &str,
     check: &Check,
 ) -> Option<Finding> {
@@ -46,7 +46,7 @@ fn key_of(service: &Value) -> Option<&str> {
 }
 
 /// Returns whether `check` asks for published ports, and the service `other` has them.
-fn has_wanted_ports(snapshot: &Snapshot<'_>, other: &str, check: &Check) -> bool {
+fn has_wanted_ports(snapshot: &Responses<'_>, other: &str, check: &Check) -> bool {
     let lacks_ports = |properties: &Value| mismatches(check, properties).any(|(property, _)| property.key == "ports");
     let no_ports = serde_json::json!({ "ports": [] });
     lacks_ports(&no_ports) && describe(snapshot, other).is_some_and(|properties| !lacks_ports(&properties))

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{Finding, listed};
 use crate::object::service::{command, image, is_current, mode, running, secrets_and_configs, texts};
-use crate::object::snapshot::{Snapshot, hostname, name, text};
+use crate::object::snapshot::{Responses, hostname, name, text};
 
 /// The starts of the options of `docker service create` that beginners use, and that a program rarely has.
 const SERVICE_OPTIONS: [&str; 10] = [
@@ -40,7 +40,7 @@ pub(super) fn misplaced_option(service: &Value) -> Option<Finding> {
 type ReadLog<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 /// Explains the newest task that has the service's current settings, and is stuck or has ended for good.
-pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value, read_log: ReadLog<'_>) -> Option<Finding> {
+pub(super) fn failing(snapshot: &Responses<'_>, service: &Value, read_log: ReadLog<'_>) -> Option<Finding> {
     let name = name(service);
     let tasks = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"] && is_current(task, service));
 
@@ -60,7 +60,7 @@ pub(super) fn failing(snapshot: &Snapshot<'_>, service: &Value, read_log: ReadLo
 }
 
 /// Explains a rollback after a failure, which has also undone the settings that came with the update.
-pub(super) fn rolled_back(snapshot: &Snapshot<'_>, service: &Value) -> Option<String> {
+pub(super) fn rolled_back(snapshot: &Responses<'_>, service: &Value) -> Option<String> {
     text(service, "/UpdateStatus/State").strip_prefix("rollback")?;
     let tasks = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"] && !is_current(task, service));
     let failed = tasks.filter(|task| matches!(text(task, "/Status/State"), "failed" | "rejected"));

@@ -14,7 +14,7 @@ use core::borrow::Borrow;
 use serde_json::Value;
 
 pub use health::HealthCheck;
-use snapshot::Snapshot;
+use snapshot::Responses;
 
 use crate::model::Check;
 use crate::object_kind::{ObjectKind, Property};
@@ -91,7 +91,7 @@ impl<'c> Object<'c> {
         health: HealthCheck,
         wants: &dyn Fn(&str) -> bool,
     ) -> Observation {
-        let snapshot = Snapshot::new(self.sources(), responses);
+        let snapshot = Responses::new(self.sources(), responses);
         let name = self.name;
         let described = match self.kind {
             ObjectKind::Service => service::describe(&snapshot, name).map(|mut properties| {
@@ -120,13 +120,13 @@ impl<'c> Object<'c> {
             return None;
         }
 
-        let snapshot = Snapshot::new(self.sources(), responses);
+        let snapshot = Responses::new(self.sources(), responses);
         service::current_task(&snapshot, snapshot.service(self.name)?)
     }
 
     /// Returns the sorted IDs of the service's running tasks, or `None` unless `check` expects them to keep running.
     pub fn tasks_to_follow(&self, check: &Check, responses: &[impl Borrow<Value>]) -> Option<Vec<String>> {
-        let snapshot = Snapshot::new(self.sources(), responses);
+        let snapshot = Responses::new(self.sources(), responses);
         let service = snapshot.service(self.name).filter(|_| check.expects("keeps_running"))?;
         let running = service::running(&snapshot, service);
         Some(snapshot::sorted(running.into_iter().map(|task| snapshot::text(task, "/ID"))))

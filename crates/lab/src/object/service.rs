@@ -4,14 +4,14 @@ use serde_json::{Value, json};
 
 use super::placement::{Constraint, new_node};
 use super::snapshot::{
-    Snapshot, distinct, hostname, is_encrypted, is_running, list, name, pairs, scaled, sorted, stack_of, text,
+    Responses, distinct, hostname, is_encrypted, is_running, list, name, pairs, scaled, sorted, stack_of, text,
 };
 
 const NANO: f64 = 1e9;
 const MIB: f64 = (1 << 20) as f64;
 
 /// Returns the service's properties, or `None` if no service has exactly this name.
-pub(crate) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
+pub(crate) fn describe(snapshot: &Responses<'_>, wanted: &str) -> Option<Value> {
     let service = snapshot.service(wanted)?;
     let parts = [
         declaration(service),
@@ -135,12 +135,12 @@ fn file_path(reference: &Value, folder: &str) -> String {
     }
 }
 
-fn node_of<'r>(snapshot: &Snapshot<'r>, task: &Value) -> Option<&'r Value> {
+fn node_of<'r>(snapshot: &Responses<'r>, task: &Value) -> Option<&'r Value> {
     snapshot.all("/nodes").find(|node| node["ID"] == task["NodeID"])
 }
 
 /// Returns the service's running tasks.
-pub(crate) fn running<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Vec<&'r Value> {
+pub(crate) fn running<'r>(snapshot: &Responses<'r>, service: &Value) -> Vec<&'r Value> {
     let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
     // A node that is down can't report on its tasks, so their last known status is stale.
     let reachable = |task: &&Value| node_of(snapshot, task).is_some_and(|node| text(node, "/Status/State") != "down");
@@ -153,12 +153,12 @@ pub(crate) fn is_current(task: &Value, service: &Value) -> bool {
 }
 
 /// Returns a running task with the service's current settings, and the name of its node.
-pub(super) fn current_task<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Option<(&'r Value, &'r str)> {
+pub(super) fn current_task<'r>(snapshot: &Responses<'r>, service: &Value) -> Option<(&'r Value, &'r str)> {
     let task = running(snapshot, service).into_iter().find(|task| is_current(task, service))?;
     Some((task, hostname(node_of(snapshot, task)?)))
 }
 
-fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
+fn tasks(snapshot: &Responses<'_>, service: &Value) -> Value {
     let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
     let node = |task: &Value| node_of(snapshot, task);
     let running = running(snapshot, service).into_iter();
@@ -177,7 +177,7 @@ fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     })
 }
 
-fn placement(snapshot: &Snapshot<'_>, service: &Value) -> Value {
+fn placement(snapshot: &Responses<'_>, service: &Value) -> Value {
     let placement = &service["Spec"]["TaskTemplate"]["Placement"];
     let constraints: Vec<Constraint<'_>> = texts(placement, "/Constraints").filter_map(Constraint::parse).collect();
     let allows = |node: &Value| constraints.iter().all(|constraint| constraint.allows(node));
@@ -195,7 +195,7 @@ fn placement(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     })
 }
 
-fn networking(snapshot: &Snapshot<'_>, service: &Value) -> Value {
+fn networking(snapshot: &Responses<'_>, service: &Value) -> Value {
     let networks = snapshot.networks_of(service);
     let names = |keep: &dyn Fn(&Value) -> bool| sorted(networks.iter().filter(|n| keep(n)).map(|n| text(n, "/Name")));
     let is_peer = |other: &&Value| {

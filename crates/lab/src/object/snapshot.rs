@@ -9,7 +9,7 @@ const STACK_LABEL: &str = "com.docker.stack.namespace";
 const NANOSECONDS_PER_DAY: f64 = 86_400e9;
 
 /// Responses of the Engine API, by path.
-pub(crate) struct Snapshot<'r> {
+pub(crate) struct Responses<'r> {
     paths: &'static [&'static str],
     responses: Vec<&'r Value>,
 }
@@ -76,7 +76,7 @@ pub(super) fn is_encrypted(network: &Value) -> bool {
     network.pointer("/Options/encrypted").is_some()
 }
 
-impl<'r> Snapshot<'r> {
+impl<'r> Responses<'r> {
     pub(crate) fn new(paths: &'static [&'static str], responses: &'r [impl Borrow<Value>]) -> Self {
         Self { paths, responses: responses.iter().map(Borrow::borrow).collect() }
     }

@@ -5,7 +5,7 @@ mod services;
 mod stores;
 
 use super::model::{Network, Picture};
-use super::observe::Observation;
+use super::observe::ClusterView;
 use super::spec::Layer;
 
 /// The maximum number of services, of networks and of stores. The rest are shown as a count.
@@ -14,7 +14,7 @@ const MAX_ROWS: usize = 60;
 const MAX_TASKS: usize = 1000;
 
 /// Draws the nodes, the services and the given layers.
-pub fn draw(seen: &Observation, layers: &[Layer]) -> Picture {
+pub fn draw(seen: &ClusterView, layers: &[Layer]) -> Picture {
     let manager = seen.swarm.as_ref().map(|swarm| &swarm.source).or(seen.nodes.first());
     let nodes = nodes::draw(seen, layers);
     let mut picture = Picture {
@@ -44,7 +44,7 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Picture {
     picture
 }
 
-fn networks(seen: &Observation) -> Vec<Network> {
+fn networks(seen: &ClusterView) -> Vec<Network> {
     let all = seen.swarm.iter().flat_map(|swarm| &swarm.networks);
     let mut networks: Vec<Network> = all
         .filter(|network| network.scope == "swarm" && !network.ingress)

@@ -1,7 +1,7 @@
 //! Draws the nodes with their roles and partitions, and the managers' quorum.
 
 use crate::picture::model::{Node, NodeState, Quorum, Role};
-use crate::picture::observe::{Observation, Refusal};
+use crate::picture::observe::{ClusterView, Refusal};
 use crate::picture::spec::Layer;
 use crate::picture::text::{short_id, truncated};
 use lab_cluster::engine::Fault;
@@ -11,7 +11,7 @@ use lab_cluster::inspect::objects::Member;
 const MAX_LABELS: usize = 4;
 
 /// Returns the lab's nodes, grouped by their side of the partitions.
-pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Node> {
+pub fn draw(seen: &ClusterView, layers: &[Layer]) -> Vec<Node> {
     let mut nodes = Vec::new();
     for name in &seen.nodes {
         let member = seen.member(name);
@@ -30,7 +30,7 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Node> {
 }
 
 /// Counts the managers that can reach each other. Returns `None` if there is no swarm.
-pub fn quorum(seen: &Observation, nodes: &[Node]) -> Option<Quorum> {
+pub fn quorum(seen: &ClusterView, nodes: &[Node]) -> Option<Quorum> {
     let has_swarm = seen.swarm.is_some()
         || nodes.iter().any(|node| node.role.is_some())
         || seen.refusals.values().any(|refusal| *refusal != Refusal::NotInSwarm);
@@ -45,7 +45,7 @@ pub fn quorum(seen: &Observation, nodes: &[Node]) -> Option<Quorum> {
     has_swarm.then_some(Quorum { answers: seen.swarm.is_some(), managers: seen.managers.len(), reachable })
 }
 
-fn role(seen: &Observation, name: &String) -> Option<Role> {
+fn role(seen: &ClusterView, name: &String) -> Option<Role> {
     if seen.swarm.is_some() {
         return Some(match &seen.member(name)?.manager_status {
             Some(status) if status.leader && !seen.is_off(name) => Role::Leader,
@@ -62,7 +62,7 @@ fn role(seen: &Observation, name: &String) -> Option<Role> {
     }
 }
 
-fn state(seen: &Observation, name: &str) -> Option<NodeState> {
+fn state(seen: &ClusterView, name: &str) -> Option<NodeState> {
     if let Some(down) = seen.broken.nodes.iter().find(|down| down.name == name) {
         return Some(if down.paused { NodeState::Frozen } else { NodeState::Off });
     }
@@ -83,17 +83,17 @@ fn state(seen: &Observation, name: &str) -> Option<NodeState> {
 }
 
 /// Returns the position of the first node that every partition treats like this one.
-fn side(seen: &Observation, name: &String) -> usize {
+fn side(seen: &ClusterView, name: &String) -> usize {
     let is_alike = |other: &String| partitions(seen).flatten().all(|side| side.contains(name) == side.contains(other));
     seen.nodes.iter().position(is_alike).unwrap_or(0)
 }
 
-fn is_cut(seen: &Observation, a: &String, b: &String) -> bool {
+fn is_cut(seen: &ClusterView, a: &String, b: &String) -> bool {
     partitions(seen)
         .any(|[left, right]| (left.contains(a) && right.contains(b)) || (left.contains(b) && right.contains(a)))
 }
 
-fn partitions(seen: &Observation) -> impl Iterator<Item = [&Vec<String>; 2]> {
+fn partitions(seen: &ClusterView) -> impl Iterator<Item = [&Vec<String>; 2]> {
     seen.broken.faults.iter().filter_map(|fault| match fault {
         Fault::Partition { nodes, from } => Some([nodes, from]),
         _ => None,

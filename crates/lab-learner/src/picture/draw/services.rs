@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use crate::picture::model::{Kind, Port, Service, Task};
-use crate::picture::observe::Observation;
+use crate::picture::observe::ClusterView;
 use crate::picture::spec::Layer;
 use crate::picture::text::short_id;
 use lab_cluster::inspect::Swarm;
@@ -16,7 +16,7 @@ const MAX_PORTS: usize = 8;
 
 /// Returns the services, followed by the standalone containers. The newest service comes first, because the learner is
 /// most likely working on it, and the picture may have to scroll.
-pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
+pub fn draw(seen: &ClusterView, layers: &[Layer]) -> Vec<Service> {
     let mut services = collect_rows(seen);
 
     for row in &mut services {
@@ -33,7 +33,7 @@ pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
 }
 
 /// Returns a row for each service and standalone container, combining the managers' view with that of the nodes.
-fn collect_rows(seen: &Observation) -> Vec<Service> {
+fn collect_rows(seen: &ClusterView) -> Vec<Service> {
     // The key is `(is_standalone, name)`, because a container may have the same name as a service.
     let mut rows = BTreeMap::new();
     if let Some(swarm) = &seen.swarm {
@@ -62,11 +62,11 @@ fn collect_rows(seen: &Observation) -> Vec<Service> {
 }
 
 /// Returns whether the managers' list of a node's tasks is current, as far as they know.
-fn is_reported(seen: &Observation, node: &str) -> bool {
+fn is_reported(seen: &ClusterView, node: &str) -> bool {
     seen.member(node).is_some_and(|member| member.status.state != "down")
 }
 
-fn service(seen: &Observation, swarm: &Swarm, service: &docker::Service) -> Service {
+fn service(seen: &ClusterView, swarm: &Swarm, service: &docker::Service) -> Service {
     let template = &service.spec.task_template;
     let current = current_tasks(swarm.tasks.iter().filter(|task| task.service == service.id));
     let mut tasks: Vec<Task> = current.into_iter().filter_map(|found| task(seen, swarm, found, template)).collect();
@@ -139,7 +139,7 @@ fn current_tasks<'t>(tasks: impl Iterator<Item = &'t docker::Task>) -> Vec<&'t d
 }
 
 /// Draws a task, unless the managers have given up on it or on its node.
-fn task(seen: &Observation, swarm: &Swarm, task: &docker::Task, template: &docker::TaskSpec) -> Option<Task> {
+fn task(seen: &ClusterView, swarm: &Swarm, task: &docker::Task, template: &docker::TaskSpec) -> Option<Task> {
     let live_member = swarm.members.iter().find(|member| member.id == task.node && member.status.state != "down");
     let node = live_member.map(|member| member.description.hostname.clone());
     let is_assigned = !task.node.is_empty();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::picture::model::{Holder, Store, StoreKind};
-use crate::picture::observe::Observation;
+use crate::picture::observe::ClusterView;
 use lab_cluster::inspect::Swarm;
 use lab_cluster::inspect::objects::Task;
 
@@ -11,7 +11,7 @@ use lab_cluster::inspect::objects::Task;
 const MAX_USERS: usize = 8;
 
 /// Returns the volumes, the secrets and the configs, each by name.
-pub fn draw(seen: &Observation) -> Vec<Store> {
+pub fn draw(seen: &ClusterView) -> Vec<Store> {
     let mut stores = volumes(seen);
     let Some(swarm) = &seen.swarm else { return stores };
 
@@ -25,7 +25,7 @@ pub fn draw(seen: &Observation) -> Vec<Store> {
     stores
 }
 
-fn volumes(seen: &Observation) -> Vec<Store> {
+fn volumes(seen: &ClusterView) -> Vec<Store> {
     let mut volumes: BTreeMap<&String, Vec<Holder>> = BTreeMap::new();
     for (node, local) in &seen.local {
         for volume in &local.volumes {
@@ -45,7 +45,7 @@ fn mounts(task: &Task, kind: StoreKind, name: &str) -> bool {
 }
 
 /// A manager has every secret and config in its Raft log. A worker has only those that its tasks mount.
-fn holder(seen: &Observation, swarm: &Swarm, node: &str, tasks: &[&Task]) -> Option<Holder> {
+fn holder(seen: &ClusterView, swarm: &Swarm, node: &str, tasks: &[&Task]) -> Option<Holder> {
     let member = seen.member(node)?;
     let here = tasks.iter().filter(|task| task.node == member.id && !seen.is_off(node));
     let services = here.filter_map(|task| swarm.services.iter().find(|service| service.id == task.service));

@@ -18,12 +18,12 @@ use versioned_file::{self, FileFormat, FormatError};
 /// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The format of the saved-state file. Its version also covers the layout of the directory that contains the file.
-const FORMAT: FileFormat = FileFormat { name: "the lab's saved state", version: 1, max_bytes: 4 << 20 };
+/// The format of the file. Its version also covers the layout of the directory that contains the file.
+const FORMAT: FileFormat = FileFormat { name: "the lab's resume record", version: 1, max_bytes: 4 << 20 };
 
 /// The contents of the file [`state::KEPT`].
 #[derive(Debug, Serialize, Deserialize)]
-pub struct SavedState {
+pub struct ResumeRecord {
     #[serde(default = "versioned_file::first_version")]
     format_version: u32,
     /// The engine that wrote the disks, or `None` for a lab saved by swarmlab 0.1.0, which didn't record the engine.
@@ -46,7 +46,7 @@ pub struct SavedState {
     unlock_keys: BTreeMap<String, String>,
 }
 
-impl SavedState {
+impl ResumeRecord {
     /// Returns the state to save for a cluster that keeps running.
     pub fn while_running(cluster: &dyn Cluster, is_playground: bool) -> Self {
         Self {
