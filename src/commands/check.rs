@@ -37,14 +37,13 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let mut active = ActiveLab::open(args.of.labs.path())?;
     let Some(mut step) = step::select(&mut active, args.of.step.as_deref())? else { return Ok(ExitCode::SUCCESS) };
-    let is_homework = active.homework().is_some();
-    if active.homework().is_some_and(|homework| !homework.class.assignment.show_checks) {
+    if !active.rules.has_checks {
         print_unrecorded(&active);
         return Err(CliError::usage(
             "your teacher has turned off `swarmlab check` for this assignment; run `swarmlab submit` when you're done",
         ));
     }
-    if is_homework && step.checks.is_empty() {
+    if active.rules.is_graded && step.checks.is_empty() {
         say!("{}\nThis exercise is checked only when your teacher grades it.", heading(&step));
         print_unrecorded(&active);
         return Ok(ExitCode::SUCCESS);
@@ -53,7 +52,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let cluster = active.cluster()?;
 
     // Unless the step was named or assigned, check the one that the learner most likely means.
-    let may_switch = args.of.step.is_none() && !is_homework;
+    let may_switch = args.of.step.is_none() && active.rules.shares_cluster;
     if may_switch && let Some(next) = active.overtaken_by(&*cluster, &step) {
         say!("You've already moved past {}.\n", heading(&step));
         step = next.clone();
@@ -94,7 +93,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 
     print_unrecorded(&active);
 
-    match (outcome, is_homework) {
+    match (outcome, active.rules.is_graded) {
         (Outcome::PassesWithoutSetUp(_) | Outcome::WrongState(_), _) if judged.failure().is_none() => {
             return Ok(ExitCode::from(1));
         }

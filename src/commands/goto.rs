@@ -30,7 +30,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
 
     if active.optional().get(&step).is_none() {
         restore::go_to(&mut active, &step, args.consent)?;
-        let kept = if active.homework().is_some() { "earlier attempt" } else { "points" };
+        let kept = if active.rules.is_graded { "earlier attempt" } else { "points" };
         say!("The lab is at the start of this step. Your {kept} and files are kept.");
     }
     step::print(&active, &step);

@@ -18,7 +18,7 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<(), CliError> {
     let mut active = ActiveLab::open(args.labs.path())?;
     let Some(step) = super::step::select(&mut active, args.step.as_deref())? else { return Ok(()) };
-    if active.homework().is_some_and(|homework| !homework.class.assignment.hints) {
+    if !active.rules.has_hints {
         return Err(CliError::usage(
             "this assignment has no hints; for help, read the book chapter that this exercise is taken from",
         ));
@@ -67,13 +67,12 @@ fn print_hints(active: &mut ActiveLab, step: &Step) -> Result<(), CliError> {
         say!("\n{}", wrap_to_terminal(&format!("Hint {} of {}: {hint}", index + 1, step.hints.len())));
     }
 
-    let homework = active.homework();
-    let costs = homework.map_or(0, |homework| homework.class.assignment.hint_costs);
+    let costs = active.rules.hint_cost;
     if shown < step.hints.len() {
         let costs =
             if costs > 0 { format!(" (each hint costs {costs}% of this exercise's points)") } else { String::new() };
         say!("\nRun `swarmlab hint` again for the next hint{costs}.");
-    } else if homework.is_none() {
+    } else if active.rules.has_solutions {
         say!("\nRun `swarmlab solve` to have this step done for you. It then counts as skipped.");
     }
     Ok(())

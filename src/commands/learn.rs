@@ -80,7 +80,7 @@ fn execute(args: Args) -> Result<(), CliError> {
         "{} is still running. Run `swarmlab learn` to return to it, or `swarmlab stop` to shut it down.",
         active.name()
     );
-    if active.homework().is_some() {
+    if active.rules.is_graded {
         say!("Run `swarmlab submit` to hand in your work.");
     }
     Ok(())

@@ -58,16 +58,15 @@ fn in_lab(args: &Args) -> Result<i32, CliError> {
     }
 
     let cluster = active.cluster()?;
-    let is_homework = active.homework().is_some();
     // This turns on command recording on the node, if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
 
     let code = if !args.command.is_empty() {
-        let argv = if is_homework { journal::recorded(&args.command) } else { args.command.clone() };
+        let argv = if active.rules.is_graded { journal::recorded(&args.command) } else { args.command.clone() };
         let code = cluster.run(node, &argv)?;
         typed::note(&*cluster, node, &args.command, code);
         code
-    } else if is_homework && !std::io::stdin().is_terminal() {
+    } else if active.rules.is_graded && !std::io::stdin().is_terminal() {
         // Bash runs the hooks that record commands only when it is interactive. If its input is a pipe, record the
         // session by running Bash under `swarmlab journal run`.
         cluster.run(node, &journal::recorded(&["bash".to_owned()]))?

@@ -127,7 +127,7 @@ pub fn print_ending(ending: &Ending) {
 }
 
 fn print_notice(active: &ActiveLab, notice: &Notice) {
-    if active.homework().is_some() {
+    if active.rules.is_graded {
         say!("This machine can't run this exercise, but it still counts toward your grade.");
     } else {
         say!("{HEADLINE}");

@@ -101,7 +101,7 @@ pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliE
     // A step of the book needs the lab's files. Anywhere else, the learner continues with their own.
     let Target { mut active, mut at } = target;
     let conflict = if at.is_some() { Conflict::Keep } else { Conflict::Replace };
-    if plan == Plan::Rebuild && active.homework().is_some() {
+    if plan == Plan::Rebuild && !active.rules.shares_cluster {
         at = active.current().cloned();
     }
 
@@ -186,7 +186,7 @@ fn is_unfinished(lab: &Lab, previous: &ProgressFile) -> bool {
 fn confirm_loss_of_points(consent: Consent, active: &ActiveLab) -> Result<(), CliError> {
     // A solved attempt at an assigned exercise is kept.
     let done =
-        active.lab.steps.iter().filter(|step| active.homework().is_none() && active.state(&step.id) == StepState::Done);
+        active.lab.steps.iter().filter(|step| !active.rules.is_graded && active.state(&step.id) == StepState::Done);
     let points: u32 = done.map(|step| step.points).sum();
     if points == 0 {
         return Ok(());

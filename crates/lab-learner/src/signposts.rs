@@ -18,7 +18,7 @@ impl ActiveLab {
     /// Returns the lab's signposts. There are none in homework, or if another chapter of the book is malformed.
     pub fn signposts(&self) -> Vec<Signpost> {
         let own = self.sittings();
-        if self.homework().is_some() || !own.iter().any(|sitting| sitting.core) {
+        if !own.iter().any(|sitting| sitting.core) {
             return Vec::new();
         }
 

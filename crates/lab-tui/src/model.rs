@@ -10,6 +10,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent};
 use crate::hidden::Hidden;
 use crate::keys::{self, Action};
 use crate::prose::StepLines;
+use lab_learner::active_lab::Rules;
 use lab_learner::active_lab::homework::UNRECORDED;
 use lab_learner::active_lab::mismatch::Explanation;
 use lab_learner::ending::Ending;
@@ -113,19 +114,12 @@ pub struct Hint {
     pub shown: usize,
 }
 
-/// What the workbook needs to know about an assignment.
-#[derive(Debug, Clone, Copy)]
-pub struct Rules {
-    /// What each hint costs, in percent of the exercise's points.
-    pub hint_costs: u32,
-}
-
 /// The state of the workbook.
 pub struct Model {
     /// The lab.
     pub lab: Arc<Lab>,
-    /// The assignment's rules, if the lab is homework.
-    pub homework: Option<Rules>,
+    /// What the learner may do in it.
+    pub rules: Rules,
     /// Progress of each step, in order.
     pub progress: Vec<StepProgress>,
     /// The index of the current step.
@@ -190,7 +184,7 @@ impl Model {
 
         let mut model = Self {
             lab,
-            homework: None,
+            rules: Rules::SELF_STUDY,
             progress,
             at,
             checks: Vec::new(),
@@ -224,7 +218,7 @@ impl Model {
 
     /// Makes this the workbook of an assignment.
     pub fn assign(&mut self, rules: Rules) {
-        self.homework = Some(rules);
+        self.rules = rules;
         self.note = Some(match self.state(self.at) {
             StepState::Done => (self.done_message(), Tone::Good),
             _ => ("What you do in the nodes' shells is recorded as your answer.".to_owned(), Tone::Plain),
@@ -414,7 +408,7 @@ impl Model {
             }
             Action::Next => {
                 self.note = Some((
-                    if self.homework.is_some() { HAND_IN } else { "This is the last step." }.to_owned(),
+                    if self.rules.is_graded { HAND_IN } else { "This is the last step." }.to_owned(),
                     Tone::Plain,
                 ));
                 return self.passed().into_iter().collect();
@@ -447,7 +441,7 @@ impl Model {
             Action::Zoom => self.zoomed = !self.zoomed,
             Action::Answers => self.answers = !self.answers,
             Action::Reveal => self.hidden.reveal(self.at),
-            Action::Solve if self.homework.is_some() => {
+            Action::Solve if !self.rules.has_solutions => {
                 self.note = Some(("Homework has no solution to show.".to_owned(), Tone::Plain))
             }
             Action::Solve => self.dialog = Some(Dialog::Ask(Work::Solve)),
@@ -484,7 +478,7 @@ impl Model {
     }
 
     fn go_to(&mut self, at: usize) -> Vec<Effect> {
-        if self.homework.is_some() && at != self.at {
+        if !self.rules.shares_cluster && at != self.at {
             return vec![Effect::Switch(at)];
         }
 
@@ -651,7 +645,7 @@ impl Model {
             self.hint = Some(Hint { shown });
             self.has_new_hint = true;
             self.hidden.reveal(step);
-            if let Some(Rules { hint_costs: costs @ 1.. }) = self.homework {
+            if let costs @ 1.. = self.rules.hint_cost {
                 self.note = Some((format!("Each hint costs {costs}% of this exercise's points."), Tone::Alert));
             }
         }
@@ -700,7 +694,7 @@ impl Model {
             Some(next) if self.optional.get(next).is_some() => "an optional step",
             Some(next) if self.hidden.contains(next) => "the next step",
             Some(next) => &next.title,
-            None if self.homework.is_some() => return format!("{done} {HAND_IN}"),
+            None if self.rules.is_graded => return format!("{done} {HAND_IN}"),
             None => return done.to_owned(),
         };
         format!("{done} Ctrl-G n goes to {next}.")

@@ -183,7 +183,7 @@ impl Reader {
 
         if self.at + 1 < self.active.lab.steps.len() {
             self.go_to(self.at + 1);
-        } else if self.active.homework().is_some() {
+        } else if self.active.rules.is_graded {
             print_line("This is the last exercise. Type `quit`, and run `swarmlab submit`.");
         } else {
             print_line("This is the last step.");

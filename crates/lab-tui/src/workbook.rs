@@ -14,7 +14,7 @@ use crate::areas::{self, Areas};
 use crate::draw::{View, draw};
 use crate::hidden::Hidden;
 use crate::layout;
-use crate::model::{Effect, Focus, Model, Page, Rules, Tone};
+use crate::model::{Effect, Focus, Model, Page, Tone};
 use crate::page::{self, Block, Item};
 use crate::prose::{self, LayoutOptions, Sheet};
 use crate::shell::Shell;
@@ -112,8 +112,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<Option<usize>,
     model.picture = Some(Picture::default());
     // Building the book reports a malformed sitting.
     model.sittings = model.lab.sittings("", chapter).unwrap_or_default();
-    if let Some(homework) = active.homework() {
-        model.assign(Rules { hint_costs: homework.class.assignment.hint_costs });
+    if active.rules.is_graded {
+        model.assign(active.rules.clone());
         model.warn_of(&active.unrecorded());
     }
 

@@ -52,9 +52,9 @@ impl Watchers {
 
     /// Follows the steps that matter now. A new number of `actions` makes the watchers poll.
     pub fn update(&mut self, app: &Arc<AppState>, active: &ActiveLab, look: &Look, actions: usize) {
-        let (on_screen, exercises) = match active.homework() {
-            Some(_) => (None, active.current().map(|step| step.number - 1).into_iter().collect()),
-            None => self.steps_of_book(active, look),
+        let (on_screen, exercises) = match active.rules.shares_cluster {
+            true => self.steps_of_book(active, look),
+            false => (None, active.current().map(|step| step.number - 1).into_iter().collect()),
         };
         let (previous_on_screen, previous_actions) = self.requested;
         let has_new_action = actions != previous_actions;

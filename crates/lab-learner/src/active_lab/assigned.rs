@@ -7,8 +7,8 @@ use classroom::assignment::Exercise;
 use classroom::sheet::facts::Claim;
 use lab::{Lab, Progress, Step};
 
-use super::ActiveLab;
 use super::homework::{Homework, Notes, record_or_warn, transcript};
+use super::{ActiveLab, Rules};
 use crate::progress_file::{ProgressFile, lab_name};
 use lab_runner::content::Content;
 
@@ -19,6 +19,7 @@ impl ActiveLab {
         Self {
             homework: Some(Arc::clone(homework)),
             origin,
+            rules: Rules::of(&homework.class.assignment),
             ..Self::new(homework.lab(exercise), content, progress_file)
         }
     }
@@ -123,7 +124,7 @@ impl ActiveLab {
             ProgressFile::load()
                 .is_ok_and(|file| file.open().is_ok_and(|open| open.chapter == self.disks && !open.unfinished))
         };
-        if self.homework.is_some() && claim.total() > 0 && is_open() {
+        if self.rules.is_graded && claim.total() > 0 && is_open() {
             record_or_warn(|recorder| recorder.verdict(claim));
         }
     }

@@ -58,7 +58,7 @@ impl ActiveLab {
     /// Records a hint request, and returns how many of the author's hints to show. If hints cost points, the first
     /// request shows no hint and costs nothing, so that the student can be told the price first.
     pub fn next_hint(&mut self, step: &Step) -> Result<usize, CliError> {
-        let costs = self.homework().is_some_and(|homework| homework.class.assignment.hint_costs > 0);
+        let costs = self.rules.hint_cost > 0;
         self.report(ProgressEvent::HintRequested { step, costs })?;
         Ok(self.progress().step(step).hints - 1)
     }

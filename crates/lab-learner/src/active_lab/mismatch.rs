@@ -74,7 +74,7 @@ impl ActiveLab {
 
         // Steps also change what no fact describes, such as a program's data.
         let changes_cluster = |later: &Step| later.is_observable() || self.states().changes_anything(later);
-        let mut later = self.lab.steps[step.number - 1..].iter().rev().filter(|_| self.homework().is_none());
+        let mut later = self.lab.steps[step.number - 1..].iter().rev().filter(|_| self.rules.shares_cluster);
         if let Some(later) = later.find(|later| self.is_completed(later) && changes_cluster(later)) {
             mismatch.changed.push(format!("It has already been through step {}.", later.number));
         }

@@ -12,6 +12,7 @@ pub mod outcome;
 mod prepared;
 mod rebuild;
 pub mod restore;
+mod rules;
 pub mod typed;
 pub mod user_objects;
 
@@ -31,6 +32,8 @@ use lab_runner::error::CliError;
 use lab_runner::executor::{Event, Executor, Haste, Judged, Listener, convergence};
 use lab_runner::states::States;
 use lab_runner::steps::find_step;
+
+pub use rules::Rules;
 
 /// The prefix of a join token.
 const TOKEN: &str = "SWMTKN-";
@@ -52,6 +55,8 @@ pub struct ActiveLab {
     pub engine: String,
     /// The lab whose disks it runs on. That is itself, unless they are [borrowed](homework::released::is_borrowed).
     pub disks: String,
+    /// What the learner may do, and what becomes of their work.
+    pub rules: Rules,
     homework: Option<Arc<homework::Homework>>,
     /// For an assigned exercise or an incident: the lab that has its set-up, and its step there.
     origin: Option<(Arc<Lab>, String)>,
@@ -102,6 +107,7 @@ impl ActiveLab {
             content,
             progress_file,
             engine,
+            rules: Rules::SELF_STUDY,
             homework: None,
             states: Arc::default(),
             sittings: Arc::default(),
@@ -128,7 +134,7 @@ impl ActiveLab {
     /// Returns the text that the lab's steps are in. That of an assignment is empty.
     fn chapter(&self) -> &str {
         let read = || self.content.text(&self.content.chapter_file(&self.lab.id)).unwrap_or_default();
-        self.chapter.get_or_init(|| if self.homework.is_some() { String::new() } else { read() })
+        self.chapter.get_or_init(|| if self.rules.shares_cluster { read() } else { String::new() })
     }
 
     /// Loads the open lab from the `labs` directory, or else from the directory that the lab was started from. If no
@@ -355,7 +361,7 @@ impl ActiveLab {
     pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
         // The results of homework are compared with the grader's, check by check.
-        let haste = if self.homework().is_some() { Haste::AllResults } else { Haste::Verdict };
+        let haste = if self.rules.is_graded { Haste::AllResults } else { Haste::Verdict };
 
         let mut judged = Executor::for_learner(cluster, &lacks).judge_with(step, policy, haste, &mut |event| {
             if !matches!(event, Event::CheckDone(_)) {

@@ -47,7 +47,7 @@ impl Outcome {
 impl ActiveLab {
     /// Returns how long a check waits for a step. Homework gets as much time as it will get from the grader.
     pub fn wait_policy(&self, step: &Step) -> WaitPolicy {
-        if self.homework().is_some() { replay::wait_policy(step) } else { LEARNER_WAIT }
+        if self.rules.is_graded { replay::wait_policy(step) } else { LEARNER_WAIT }
     }
 
     /// Records the results of [`Self::judge`] in the learner's progress, and returns what they mean.

@@ -40,8 +40,7 @@ pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError
 fn spec(active: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
     let lab = active.source();
     let fixtures = active.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&active.disks)?)?;
-    let pinned = active.homework().map(|homework| homework.class.assignment.images.clone()).unwrap_or_default();
-    let images = ImageAccess { source: ImageSource::Registries, pinned };
+    let images = ImageAccess { source: ImageSource::Registries, pinned: active.rules.pinned_images.clone() };
     Ok(ClusterSpec { listen, images, ..cluster_spec(lab, cluster_name(&active.disks), Lifetime::Detached, fixtures) })
 }
 

@@ -215,7 +215,7 @@ impl<'a> Watch<'a> {
 
         let Some(cluster) = cluster.transpose()? else { return Ok(()) };
         self.pace.listen_to(&*cluster);
-        if self.background.is_some() && self.active.homework().is_none() {
+        if self.background.is_some() && self.active.rules.shares_cluster {
             let ahead = ahead::poll(&mut self.active, &*cluster)?;
             self.changed |= ahead != self.ahead;
             self.ahead = ahead;

@@ -36,7 +36,7 @@ enum Standing {
 pub fn check(app: &Arc<AppState>, address: &StepAddress) -> Result<Verdict> {
     let mut active = labs::ensure_running(app, &address.target)?;
     let step = active.step(Some(&address.step))?.clone();
-    if active.homework().is_some() && step.checks.is_empty() {
+    if active.rules.is_graded && step.checks.is_empty() {
         return Err(RequestError::TurnedOff("checking"));
     }
     if active.progress().is_optional(&step) {

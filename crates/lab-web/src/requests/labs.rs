@@ -144,7 +144,7 @@ pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result
     let mut command = start_command(app, target, options)?;
 
     let other = running(app).filter(|active| !is_target(app, active, target));
-    let is_next_exercise = |other: &ActiveLab| other.homework().is_some() && target.homework.is_some();
+    let is_next_exercise = |other: &ActiveLab| !other.rules.shares_cluster && target.homework.is_some();
     if let Some(other) = other.as_ref().filter(|other| !target.instead && !is_next_exercise(other)) {
         return Err(RequestError::OtherLab(app.library.title_of(other)));
     }
