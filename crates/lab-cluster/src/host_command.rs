@@ -10,7 +10,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand, DisplayVersion};
 use clap::{Parser, Subcommand};
 
-use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, Port, riddle};
+use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, FaultState, Port, riddle};
 use crate::host_http;
 use crate::problems::{self, Problem};
 
@@ -305,6 +305,15 @@ pub fn parse(line: &str) -> Result<HostCommand, ParseError> {
     }
 }
 
+/// Returns the faults that a step injects or heals.
+pub fn faults_of(step: &lab::Step) -> impl Iterator<Item = FaultAction> {
+    let lines = step.commands.iter().filter(|command| command.node == lab::LAB_NODE);
+    lines.filter_map(|command| match parse(&command.line) {
+        Ok(HostCommand::Fault(action)) => Some(action),
+        _ => None,
+    })
+}
+
 /// Reduces clap's message to one line.
 fn shorten(error: &clap::Error) -> ParseError {
     // For these kinds of error, the message is a whole help page.
@@ -364,6 +373,31 @@ impl FaultAction {
             Self::Heal { node } => node.iter().map(String::as_str).collect(),
             Self::Ls { .. } => Vec::new(),
         }
+    }
+
+    /// Returns whether the learner has to find out which node or port it hits.
+    pub fn is_secret(&self) -> bool {
+        match self {
+            Self::Kill { riddle, .. } | Self::Delay { riddle, .. } => riddle.one || riddle.any,
+            Self::Block { one, .. } => *one,
+            _ => false,
+        }
+    }
+
+    /// Returns whether it's [secret](Self::is_secret), and hasn't been undone.
+    pub fn is_secretly_in(&self, broken: &FaultState) -> bool {
+        let is_result = |injected: &Fault| match (self, injected) {
+            (Self::Block { node, .. }, Fault::Block { node: hit, among, .. }) => node == hit && !among.is_empty(),
+            (Self::Delay { nodes, .. }, Fault::Delay { node: hit, among, .. }) => {
+                nodes.contains(hit) && !among.is_empty()
+            }
+            _ => false,
+        };
+        let is_in_force = match self {
+            Self::Kill { nodes, .. } => broken.nodes.iter().any(|down| nodes.contains(&down.name)),
+            _ => broken.faults.iter().any(is_result),
+        };
+        self.is_secret() && is_in_force
     }
 
     /// Runs the command and returns its output.

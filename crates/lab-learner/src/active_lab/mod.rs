@@ -26,6 +26,7 @@ use crate::incident::{self, OpenIncident};
 use crate::optional::Notices;
 use crate::progress_file::{ProgressFile, StepState, cluster_name, lab_name, split_exercise_lab};
 use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
+use lab_cluster::host_command::{FaultAction, faults_of};
 use lab_runner::answer::doubt;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -417,10 +418,10 @@ impl ActiveLab {
     /// Returns whether to hide which node is down, because finding that node is the goal of a troubleshooting exercise
     /// that the learner hasn't solved yet.
     pub fn hides_down_node(&self) -> bool {
-        let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
+        let is_riddle = |fault: FaultAction| matches!(fault, FaultAction::Kill { .. }) && fault.is_secret();
         let steps = &self.source().steps;
         let progress = self.source_progress();
-        steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
+        steps.iter().filter(|step| faults_of(step).any(is_riddle)).any(|riddle| {
             let next_exercise = steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
             let is_posed = progress.step(riddle).struck || progress.step(riddle).replayed || self.is_completed(riddle);
             is_posed && next_exercise.is_some_and(|exercise| progress.step(exercise).is_pending())

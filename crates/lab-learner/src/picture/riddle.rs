@@ -8,7 +8,8 @@ use lab::{Lab, Progress, Step, StepKind, StepState};
 
 use super::model::{Node, NodeState, Picture, Role, StoreKind};
 use super::spec::{Clue, Layer, Riddle, Spec};
-use lab_cluster::engine::{Fault, FaultState};
+use lab_cluster::engine::FaultState;
+use lab_cluster::host_command::{FaultAction, faults_of};
 
 /// Withholds the answers to the lab's unsolved riddles.
 pub fn withhold(picture: &mut Picture, spec: Option<&Spec>, lab: &Lab, progress: &Progress, broken: &FaultState) {
@@ -38,16 +39,17 @@ pub fn withhold(picture: &mut Picture, spec: Option<&Spec>, lab: &Lab, progress:
     }
 
     // A secret fault is the riddle of the first exercise after the step that injects it.
-    for step in &lab.steps {
+    let is_intact = broken.nodes.is_empty() && broken.faults.is_empty();
+    for step in lab.steps.iter().filter(|_| !is_intact) {
         let mut later_steps = lab.steps.iter().skip(step.number);
         let next = later_steps.find(|later| later.kind == StepKind::Exercise);
         let Some(exercise) = next.and_then(|exercise| unsolved(lab, progress, &exercise.id)) else { continue };
 
-        for fault in step.faults().filter(|fault| is_secret_and_in_force(fault, broken)) {
+        for fault in faults_of(step).filter(|fault| fault.is_secretly_in(broken)) {
             picture.riddles.push(exercise.title.clone());
             picture.layers.retain(|layer| *layer != Layer::Requests);
             // A delay changes no node's state.
-            if !fault.starts_with("delay") {
+            if !matches!(fault, FaultAction::Delay { .. }) {
                 hide_nodes(picture, lab);
             }
         }
@@ -75,19 +77,6 @@ fn presumed_riddles(lab: &Lab, progress: &Progress) -> Vec<Riddle> {
 
     let riddle = |step: &Step| Riddle { exercise: step.id.clone(), services: vec!["*".into()], also: Vec::new() };
     next.into_iter().filter(is_riddle).map(riddle).collect()
-}
-
-/// Returns whether a step's fault, such as `kill worker1,worker2 --one`, keeps its target secret and is in force.
-fn is_secret_and_in_force(fault: &str, broken: &FaultState) -> bool {
-    let mentions = |word: &str| fault.split([' ', ',']).any(|found| found == word);
-    let is_this_fault = |injected: &Fault| match injected {
-        Fault::Block { node, among, .. } => mentions("block") && mentions(node) && !among.is_empty(),
-        Fault::Delay { node, among, .. } => mentions("delay") && mentions(node) && !among.is_empty(),
-        Fault::Partition { .. } | Fault::Loss { .. } | Fault::Mtu { .. } => false,
-    };
-    let has_killed = mentions("kill") && broken.nodes.iter().any(|down| mentions(&down.name));
-
-    (mentions("--one") || mentions("--any")) && (has_killed || broken.faults.iter().any(is_this_fault))
 }
 
 fn hide_services(picture: &mut Picture, riddle: &Riddle, title: &str) {
