@@ -48,7 +48,8 @@ incidents_are_proven() (
   done
 )
 
-# Every chapter passes on Docker Engine 28. Steps that need IPVS or ESP run in an emulated machine if this kernel lacks them.
+# Every chapter passes on the Docker Engine in SWARMLAB_DOCKER_DIR, or else on Debian's. Steps that need IPVS or ESP run in an emulated
+# machine if this kernel lacks them.
 labs_on_docker_engine() {
   local chapter=${1#emulated-} part=--emulated
   [ "$1" != "$chapter" ] || part=--native
@@ -77,6 +78,7 @@ chapter_inputs() {
   local built unused=$'\tcrates/([^/]*/tests|lab-tui|lab-web|swarm-sim)/'
   built=$(release_commit)
   {
+    [ -z "${SWARMLAB_DOCKER_DIR:-}" ] || "$SWARMLAB_DOCKER_DIR/dockerd" --version
     git ls-tree -r "$built" -- Cargo.toml Cargo.lock build.rs src crates | grep -vE "$unused" &&
       git ls-files -z -co --exclude-standard -- "labs/$1/" labs/checks/ "book/src/$1.md" tests/oracle/ | xargs -0 sha256sum
   } | sha256sum | cut -c 1-16
