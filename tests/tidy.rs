@@ -74,6 +74,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         (
             "container-engine",
             &[
+                "versioned-file",
                 "swarm-types",
                 "container-runtime",
                 "image-reference",

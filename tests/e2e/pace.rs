@@ -173,6 +173,23 @@ fn a_lab_keeps_its_tasks_through_a_stall_and_a_stop() {
 }
 
 #[test]
+fn a_stop_keeps_the_events_but_a_restart_of_the_daemon_does_not() {
+    needs!(Namespaces);
+    let account = one_author(CHAPTER, LAB);
+    account.expect("start tea --at look", 0, &[]);
+    sh(&account, "manager1", "docker service rm shop");
+    let removals = || sh(&account, "manager1", "docker events --since 1 --until 0s -f type=service -f event=remove");
+
+    for _ in 0..2 {
+        account.expect("stop", 0, &[]);
+        account.expect("start", 0, &[]);
+        assert_eq!(removals().matches("name=shop").count(), 1);
+    }
+    sh(&account, "manager1", "systemctl restart docker");
+    assert_eq!(removals(), "");
+}
+
+#[test]
 fn a_published_port_answers_on_every_node_as_soon_as_a_lab_resumes() {
     needs!(Namespaces);
     let account = one_author(CHAPTER, &LAB.replace("workers = 1", "workers = 4"));

@@ -16,6 +16,7 @@ mod config;
 mod create;
 mod draft;
 mod events;
+mod kept_events;
 mod lifecycle;
 mod limit;
 pub mod logging;
@@ -204,7 +205,7 @@ impl<'de> Deserialize<'de> for Entry {
 ///
 /// Pass both to [`Engine::open`]. This function must be called from within a Tokio runtime.
 pub async fn open_local(state_dir: &Path, options: Options) -> Result<(Runtime, Arc<Networks>)> {
-    let events = Arc::<EventHub>::default();
+    let events = Arc::new(EventHub::open(state_dir));
     let hub = events.clone();
     let runtime = Runtime::open(state_dir, options, move |event| hub.publish_runtime_event(event)).await?;
     Ok((runtime, Networks::open(state_dir, events).await?))

@@ -78,6 +78,7 @@ async fn to_handler(call: Call, method: &Method, path: &[&str]) -> Result {
         ["version"] if get => Ok(system::version()),
         ["info"] if get => system::info(&call).await,
         ["events"] if get => events::events(&call).await,
+        ["events", "keep"] if post => events::keep(&call),
         ["system", "df"] if get => blocking(move || system::disk_usage(&call)).await,
         ["auth"] if post => registry::log_in(call).await,
         ["build"] if post => build::build(&call).await,

@@ -9,6 +9,7 @@ use docker_api::Filters;
 use docker_api::query::Events;
 use docker_api::time::{UnixTime, parse_param};
 use futures_util::StreamExt;
+use http::StatusCode;
 use serde_json::json;
 use swarm_manager::store::{Event, SwarmEvent};
 use swarm_types::{Node, Object, Service};
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 use crate::call::Call;
 use crate::convert::node;
 use crate::convert::service::update_state;
-use crate::reply::{self, Result};
+use crate::reply::{self, ApiError, Result};
 use crate::swarm_side::Swarm;
 
 const KEYS: [&str; 14] = [
@@ -68,6 +69,14 @@ pub(crate) async fn events(call: &Call) -> Result {
     let separator = if format == JSON_SEQUENCE { "\x1e" } else { "" };
     let wanted = all.filter(move |event| std::future::ready(is_wanted(event)));
     Ok(reply::stream(format, wanted.map(move |event| format!("{separator}{}", line(&event)).into())))
+}
+
+/// `POST /events/keep`, a swarmlab extension that leaves the recent events to the next daemon. A lab calls it before it stops.
+pub(crate) fn keep(call: &Call) -> Result {
+    let failed =
+        |error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("failed to keep the events: {error}"));
+    call.api.engine.events().keep(&call.api.data_root).map_err(failed)?;
+    Ok(reply::no_content())
 }
 
 /// The media type of RFC 7464, whose records start with a separator.

@@ -591,10 +591,12 @@ impl Cluster for SandboxCluster {
         }
 
         // A full disk mustn't keep the lab running. The state from its boot is enough to resume it as after a power loss.
-        match self.state().at_stop(self).write(&disk_dir) {
+        let record = self.state().at_stop(self);
+        match record.write(&disk_dir) {
             Err(error) if disk_dir.join(state::KEPT).exists() => eprintln!("Warning: {error}."),
             written => written?,
         }
+        record.keep_events(self);
         if !self.record.playground && self.write_checkpoints().is_err() {
             let _ = self.remove_checkpoints(&disk_dir);
         }

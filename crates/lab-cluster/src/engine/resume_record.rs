@@ -65,6 +65,14 @@ impl ResumeRecord {
         Self { running: false, containers: self.standalone(cluster, "/containers/json"), ..self }.with_keys(cluster)
     }
 
+    /// Asks each node to keep its events, in which some checks find a forbidden shortcut. Docker Engine can't, and a playground's
+    /// may quote real secrets.
+    pub fn keep_events(&self, cluster: &dyn Cluster) {
+        for node in self.up(cluster).filter(|_| self.playground.is_none()) {
+            let _ = call(cluster, node, "POST", "/events/keep");
+        }
+    }
+
     /// Adds the unlock keys, without which all managers would boot locked and none could show the key. A playground may have
     /// real secrets, so its keys are never stored.
     pub fn with_keys(self, cluster: &dyn Cluster) -> Self {
