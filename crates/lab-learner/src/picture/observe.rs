@@ -9,7 +9,7 @@ use super::text::MAX_CHARS;
 use lab_cluster::engine::FaultState;
 use lab_cluster::engine::api::ApiError;
 use lab_cluster::inspect::objects::{Container, Member, Volume};
-use lab_cluster::inspect::{self, Daemon, Manager, Swarm, query};
+use lab_cluster::inspect::{Daemon, Manager, Swarm, query};
 
 /// The timeout for listing the nodes, and for a node's own lists. A manager without a leader takes longer to refuse.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -105,12 +105,25 @@ pub async fn local(socket: &Socket, layers: &[Layer]) -> Result<Local, ApiError>
 
 /// Queries the manager that answered `last`, or else any node, because roles change during a lab.
 pub async fn swarm(sockets: &[Socket], last: Option<&str>, layers: &[Layer]) -> Result<Swarm, Refusals> {
-    let daemons: Vec<Daemon> = sockets.iter().map(daemon_at).collect();
-    let classify = |errors: inspect::Errors| errors.into_iter().map(|(node, error)| (node, refusal(&error))).collect();
-    let manager = Manager::among(&daemons, last).await.map_err::<Refusals, _>(classify)?;
+    let mut daemons: Vec<Daemon> = sockets.iter().map(daemon_at).collect();
+    let mut refusals = Refusals::new();
+    loop {
+        let manager = match Manager::among(&daemons, last).await {
+            Ok(manager) => manager,
+            Err(errors) => {
+                refusals.extend(errors.into_iter().map(|(node, error)| (node, refusal(&error))));
+                return Err(refusals);
+            }
+        };
 
-    let name = manager.daemon.name.clone();
-    view_of(manager, layers).await.map_err(|error| [(name, refusal(&error))].into())
+        // If it loses its leader between two requests, the others haven't been asked yet, and would be drawn without a role.
+        let name = manager.daemon.name.clone();
+        daemons.retain(|daemon| daemon.name != name);
+        match view_of(manager, layers).await {
+            Ok(swarm) => return Ok(swarm),
+            Err(error) => refusals.insert(name, refusal(&error)),
+        };
+    }
 }
 
 fn daemon_at((name, socket): &Socket) -> Daemon {
