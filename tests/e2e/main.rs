@@ -37,6 +37,7 @@ mod forward;
 mod frozen;
 mod homework;
 mod host;
+#[macro_use]
 mod hosted;
 mod hostile;
 mod housekeeping;

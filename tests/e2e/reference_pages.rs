@@ -38,6 +38,7 @@ const PAGES: &[(&str, &str)] = pages![
     "glossary",
     "timetable",
     "in-the-room",
+    "exams",
     "several-machines",
     "grading",
     "editions",
@@ -224,9 +225,38 @@ fn own_software() {
 }
 
 #[test]
+fn in_the_room_with_a_host() {
+    needs_host!();
+    private_machine::run(|| {
+        let mut page = Page::new(text("in-the-room")).except("swarmlab class open", "`in_the_room` runs it");
+        let teacher = Reader::new();
+        let host = teacher.start(&page.take(), "Ctrl-C");
+        assert!(host.output.contains("students open   https://192.168.1.5:7788"), "{}", host.output);
+        assert!(host.get(&format!("/{}/", host.key())).starts_with("HTTP/1.1 200"));
+    });
+}
+
+#[test]
+fn exams() {
+    needs_host!();
+    private_machine::run(|| {
+        let mut page = Page::new(text("exams"));
+        let mut teacher = Reader::new();
+        teacher.run(&page.take());
+        teacher.account.write("final/roster.csv", "id\nada\n");
+
+        for (command, expected) in page.rest().iter().zip(["The exam of ada is running", "students' links"]) {
+            let host = teacher.start(command, "Ctrl-C");
+            assert!(host.output.contains(expected), "{}", host.output);
+        }
+    });
+}
+
+#[test]
 fn in_the_room() {
     private_machine::run(|| {
-        let mut page = Page::new(text("in-the-room"));
+        let mut page =
+            Page::new(text("in-the-room")).except("sudo swarmlab class open", "`in_the_room_with_a_host` runs it");
         let teacher = Reader::new();
         let class = teacher.start(&page.take(), "http://127.0.0.1:7788/");
         let dashboard = || class.get(&format!("/{}/class.json", class.key()));
