@@ -9,7 +9,7 @@ const CHAPTER: &str = "\
 # Offers
 
 ```console {step=ask}
-manager1$ docker service create --detach --name fast --constraint engine.labels.disk==ssd --generic-resource GPU=2 swarmlab/tools:1.0 sh -c 'echo GPUs: $DOCKER_RESOURCE_GPU; sleep 1000'
+manager1$ docker service create --quiet --name fast --constraint engine.labels.disk==ssd --generic-resource GPU=2 swarmlab/tools:1.0 sh -c 'echo GPUs: $DOCKER_RESOURCE_GPU; sleep 1000'
 manager1$ docker service create --detach --name more --generic-resource GPU=2 swarmlab/tools:1.0 sleep 1000
 ```
 

@@ -180,10 +180,11 @@ impl User {
         let output = self.run(args);
         assert!(
             output.status.success(),
-            "as {}: swarmlab {}: {}\n{}",
+            "as {}: swarmlab {}: {}\n{}{}",
             self.name(),
             args.join(" "),
             output.status,
+            String::from_utf8_lossy(&output.stdout),
             String::from_utf8_lossy(&output.stderr)
         );
         String::from_utf8(output.stdout).unwrap()
