@@ -180,6 +180,10 @@ fn each_student_gets_a_proven_draw_and_a_copied_answer_fails() {
     let grades: Value = serde_json::from_slice(&fs::read(account.home.join("hw/grades/grades.json")).unwrap()).unwrap();
     let points = [0, 1, 2].map(|index| grades["grades"][index]["points"].as_f64());
     assert_eq!(points, [Some(5.0), Some(0.0), Some(2.5)], "{grades:#}");
+
+    // What wasn't tried isn't reported as failed.
+    let report = fs::read_to_string(account.home.join("hw/grades/students/bob.md")).unwrap();
+    assert!(report.matches("- ✗").count() == 1 && report.contains("Not checked, because"), "{report}");
 }
 
 fn refuses_a_draw_that_doesnt_work(account: &Account) {

@@ -164,6 +164,7 @@ fn check_item(check: &CheckGrade) -> String {
     match report.status {
         Status::Pass => format!("- ✓ {}\n", report.words),
         Status::Skip => format!("- ○ {} This check can't run on the grading machine.\n", report.words),
+        _ if report.is_untried() => format!("- ○ {} Not checked, because an earlier check failed.\n", report.words),
         Status::Fail | Status::Error if check.riddle => {
             let advice = lab::HintParts::of(report.hint.as_deref().unwrap_or_default()).advice;
             let why = advice.map(|why| format!("  - why: {}\n", code(why.trim())));
@@ -205,7 +206,8 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
         return format!("{} points.", points(exercise));
     }
 
-    let failed = exercise.checks.iter().filter(|check| check.report.status == Status::Fail);
+    let failed =
+        exercise.checks.iter().filter(|check| check.report.status == Status::Fail && !check.report.is_untried());
     let (hidden, open): (Vec<_>, Vec<_>) = failed.partition(|check| check.hidden);
     let mut lines: Vec<String> = open.into_iter().map(brief_failure).collect();
 
@@ -218,7 +220,7 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
 fn brief_failure(check: &CheckGrade) -> String {
     let report = &check.report;
     if check.riddle {
-        return format!("{}{}", report.words, why_line(check));
+        return format!("Not met: {}{}", report.words, why_line(check));
     }
     format!("{}\n  expected {}\n  seen {}{}", report.words, report.expected, report.seen.trim(), why_line(check))
 }

@@ -176,7 +176,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let verdict = if failed.is_empty() { paint.with("solved", GREEN) } else { paint.with("not solved", RED) };
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
 
-    for check in &failed {
+    for check in failed.iter().filter(|check| !check.is_untried()) {
         say!("    fails: {}", check.words);
         if let Some(seen) = finding(choice, check) {
             say!("      found: {seen}");
