@@ -9,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use super::owners::{Naming, Owners};
 use super::parse::{Parsed, RawSubmission, Submission, Unexplained, parse};
-use crate::assignment::sheet::Sheet;
 use crate::assignment::sheet::Slips;
 use crate::assignment::sheet::prose::Prose;
 use crate::assignment::{Assignment, Edition, Keep, Stamp};
@@ -434,13 +433,14 @@ fn stand_in_id(directory: &Directory, name: &str, claim: Option<&str>) -> String
 
 /// Leaves it to the teacher whether work that anyone could have signed competes with a student's own upload.
 fn drop_doubtful(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
-    let certain = attempts.iter().filter(|(one, origin)| origin.is_own && !origin.is_doubtful && has_answers(one));
+    let certain =
+        attempts.iter().filter(|(one, origin)| origin.is_own && !origin.is_doubtful && has_answers(one, origin));
     let has_own: BTreeSet<String> = certain.map(|(one, _)| one.student.id.clone()).collect();
 
     let mut dropped = BTreeSet::new();
     for (submission, origin) in attempts.iter() {
         let id = &submission.student.id;
-        if origin.is_doubtful && origin.is_own && has_answers(submission) && has_own.contains(id) {
+        if origin.is_doubtful && origin.is_own && has_answers(submission, origin) && has_own.contains(id) {
             let record = &mut files[origin.file];
             record.status = FileStatus::Ambiguous;
             record.needs_attention = true;
@@ -451,8 +451,12 @@ fn drop_doubtful(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileReco
     attempts.retain(|(_, origin)| !dropped.contains(&origin.file));
 }
 
-fn has_answers(submission: &Submission) -> bool {
+fn has_commands(submission: &Submission) -> bool {
     submission.sheet.as_ref().is_some_and(|sheet| !sheet.is_blank())
+}
+
+fn has_answers(submission: &Submission, origin: &Origin) -> bool {
+    has_commands(submission) || (submission.sheet.is_some() && origin.prose.has_answers())
 }
 
 /// Reports anonymous participants who answer the same variant, because one sheet may be a copy.
@@ -470,15 +474,24 @@ fn report_shared_variants(attempts: &[(Submission, Origin)], files: &mut [FileRe
 
 /// Drops the blank sheets of students who have other work, so that the handout's sheet neither replaces it nor uses up an attempt.
 fn drop_blank(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
-    let is_blank = |submission: &Submission| submission.sheet.as_ref().is_some_and(Sheet::is_blank);
-    let has_work: BTreeSet<String> =
-        attempts.iter().filter(|(one, _)| !is_blank(one)).map(|(one, _)| one.student.id.clone()).collect();
+    let is_blank =
+        |submission: &Submission, origin: &Origin| submission.sheet.is_some() && !has_answers(submission, origin);
+    let students_with = |is_wanted: &dyn Fn(&Submission, &Origin) -> bool| {
+        let found = attempts.iter().filter(|(submission, origin)| is_wanted(submission, origin));
+        BTreeSet::from_iter(found.map(|(submission, _)| submission.student.id.clone()))
+    };
+    let has_work = students_with(&|submission, origin| !is_blank(submission, origin));
+    let has_typed = students_with(&|submission, _| has_commands(submission));
 
     attempts.retain(|(submission, origin)| {
-        let is_dropped = is_blank(submission) && has_work.contains(&submission.student.id);
+        let id = &submission.student.id;
+        let file = &mut files[origin.file];
+        let is_dropped = is_blank(submission, origin) && has_work.contains(id);
         if is_dropped {
-            files[origin.file]
-                .add_reason(&format!("the sheet is blank, and `{}` has other work", submission.student.id));
+            file.add_reason(&format!("the sheet is blank, and `{id}` has other work"));
+        } else if has_typed.contains(id) && submission.sheet.is_some() && !has_commands(submission) {
+            // Only one attempt counts, but the student may have meant the two to add up. The marker sees this with the answer.
+            file.add_reason(&format!("it has only written answers, and `{id}`'s commands are in another attempt"));
         }
         !is_dropped
     });
@@ -491,7 +504,7 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
     let mut author_partner_pairs = BTreeSet::new();
     for (submission, origin) in attempts.iter() {
         let id = &submission.student.id;
-        if origin.is_own && has_answers(submission) {
+        if origin.is_own && has_answers(submission, origin) {
             students_with_own_work.insert(id.clone());
         }
         if let Some(author) = &origin.named_by {

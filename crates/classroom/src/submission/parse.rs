@@ -138,6 +138,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     let other_sheets = other_sheets(&files, chosen.as_deref(), assignment);
     let text = chosen.and_then(|path| text::decode(&path, files.get(&path)?).ok()).unwrap_or_default();
     let prose = Prose::read(&text);
+    let is_work = is_work || prose.has_answers();
     let unexplained = unexplained(&files, submission.sheet.as_ref()).or(left_out);
     let attachments = digest_of(&submission.files);
     Parsed {

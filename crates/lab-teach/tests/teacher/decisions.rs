@@ -55,6 +55,20 @@ fn a_groups_answer_is_marked_once_for_all_unless_the_marker_says_otherwise() {
 }
 
 #[test]
+fn a_sheet_with_only_a_written_answer_is_work() {
+    let course = Course::new();
+    course.configure(QUESTION);
+    course.hand_in("first/ann.md", sheet("ann", "right"));
+    let words =
+        "- Student: ann\n\n```console {step=restart-never}\n```\n\n```text {question=why}\nIt was drained.\n```\n";
+    course.hand_in("second/ann.md", words);
+
+    assert_eq!(course.totals(), "open 0 0 0 0");
+    let shown = serde_json::to_string(&item(&course, "ann/why")).unwrap();
+    assert!(shown.contains("It was drained.") && shown.contains("commands are in another attempt"), "{shown}");
+}
+
+#[test]
 fn withdrawing_a_groups_work_withdraws_each_partners_copy() {
     let course = Course::new();
     for (download, word) in [("first", "right"), ("second", "third")] {

@@ -146,6 +146,11 @@ impl Prose {
         prose
     }
 
+    /// Returns whether any question is answered.
+    pub fn has_answers(&self) -> bool {
+        self.answers.iter().any(|(id, text)| id != Question::MESSAGE && !text.is_empty())
+    }
+
     /// Adds text that came with the sheet to the message.
     pub fn add_comment(&mut self, comment: &str) {
         self.lines.extend(comment.lines().map(|line| (line.to_owned(), true)));
@@ -166,7 +171,9 @@ impl Prose {
 fn is_header(line: &str) -> bool {
     const KEYS: [&str; 7] = ["assignment", "edition", "release", "variant", "student", "hints", "format"];
     let key = crate::assignment::stamp::head_key(line).map(|(key, _)| key).unwrap_or_default();
-    line.starts_with("**Due ") || KEYS.iter().any(|known| key.strip_prefix(known).is_some_and(|rest| rest.len() <= 3))
+    // The teacher may have changed the deadline and its rule since the sheet was written.
+    let is_deadline = ["**Due ", "Late work loses ", "Work that is "].iter().any(|start| line.starts_with(start));
+    is_deadline || KEYS.iter().any(|known| key.strip_prefix(known).is_some_and(|rest| rest.len() <= 3))
 }
 
 fn printable(text: &str) -> String {
@@ -229,6 +236,7 @@ mod tests {
         let message = |sheet: &str| Prose::read(sheet).message(&[], Some(&Wording::of(BLANK)));
         assert_eq!(message(&BLANK.replace("teapot ", "kettle\n")), "");
         assert_eq!(message(&format!("I was ill on Monday.\n{BLANK}Sorry!")), "I was ill on Monday.\nSorry!");
+        assert_eq!(message(&format!("Late work loses 10% of its points for each started day.\n{BLANK}")), "");
         assert_eq!(message(&set(BLANK, Question::MESSAGE, "Hi\x1b[2J")), "Hi [2J");
     }
 }
