@@ -3,9 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::{Check, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
+use crate::model::{Check, HttpPart, Parse, RecordingMode, Stream};
 use crate::observation::{Observation, Ran, Reply};
 use crate::predicate::{feedback, show};
+use crate::probe::words::{describe_request, expected_by_default, subject};
 use crate::{Command, Pointer, Predicate, Probe, humanize, limits, list_summary, recording};
 
 /// What a check that wasn't tried has seen.
@@ -386,62 +387,6 @@ fn describe_expected(check: &Check, observed: Option<&Value>) -> String {
         Probe::Object(_) => feedback::expected_properties(predicate, observed),
         _ if predicate.feedback.formats_values() => predicate.feedback.expectation(predicate),
         _ => list_summary::wanted(check).unwrap_or_else(|| format!("{}: {}", subject(probe), predicate.words())),
-    }
-}
-
-/// Describes what a check without conditions expects.
-fn expected_by_default(probe: Probe<'_>) -> String {
-    match probe {
-        Probe::Object(object) => format!("a {} `{}`", object.kind.name(), object.name),
-        Probe::Api { status: 200, .. } | Probe::Dns { .. } => "an answer".to_owned(),
-        Probe::Api { status: 404, .. } => "nothing there".to_owned(),
-        Probe::Api { status: 503, .. } => "an error (service unavailable)".to_owned(),
-        Probe::Api { status, .. } => format!("status {status}"),
-        Probe::Command { exit: Some(exit), .. } => format!("exit code {exit}"),
-        Probe::Command { exit: None, .. } => "any exit code".to_owned(),
-        Probe::Http { .. } => "a reply".to_owned(),
-        Probe::File { .. } => "a file".to_owned(),
-    }
-}
-
-/// Names the value that a check's conditions test.
-fn subject(probe: Probe<'_>) -> String {
-    match probe {
-        Probe::Api { select, .. } if !select.is_whole() => humanize::subject(select),
-        Probe::Object(_) | Probe::Api { .. } | Probe::Dns { .. } => "the answer".to_owned(),
-        Probe::Command { times, .. } if times > 1 => format!("the outputs of {times} runs"),
-        Probe::Command { .. } => "the output".to_owned(),
-        Probe::Http { part, select, requests, .. } => {
-            let what = match part {
-                HttpPart::Status => "the status".to_owned(),
-                HttpPart::Body => "the body".to_owned(),
-                HttpPart::Json => select.words(),
-            };
-            if requests > 1 { format!("{what} of {requests} replies") } else { what }
-        }
-        Probe::File { .. } => "the file".to_owned(),
-    }
-}
-
-fn describe_request(check: &Check) -> String {
-    let node = if check.node == LAB_NODE { "your machine" } else { &check.node };
-    let within = |location: &Location| match location {
-        Location::Node => String::new(),
-        Location::Container(name) => format!(" in container {name}"),
-    };
-    let repeated = |times: u32| if times > 1 { format!(", {times} times") } else { String::new() };
-
-    match check.probe() {
-        Probe::Object(object) => format!("{node}: GET {}", object.sources().join(", ")),
-        Probe::Api { path, .. } => format!("{node}: GET {path}"),
-        Probe::Command { run, times, .. } => format!("{node}: {run}{}", repeated(times)),
-        Probe::Http { from, url, requests, .. } => {
-            format!("{node}: GET {url}{}{}", within(from), repeated(requests))
-        }
-        Probe::File { source, path } => format!("{node}: {path}{}", within(source)),
-        Probe::Dns { container, name, record } => {
-            format!("{node}: DNS {} {name} in container {container}", record.name())
-        }
     }
 }
 

@@ -273,9 +273,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
         }
 
         for check in step.given.iter().chain(&step.checks).filter(|check| check.node != crate::ANY_MANAGER) {
-            // The only kind of check that may run on the learner's own machine is an HTTP request to a published port.
-            let is_http = matches!(check.probe(), crate::Probe::Http { from: crate::Location::Node, .. });
-            if !exists(&check.node) || (check.node == LAB_NODE && !is_http) {
+            if !exists(&check.node) || (check.node == LAB_NODE && !check.probe().works_from_outside()) {
                 found.push(unknown_node(lab_path, check.line, &check.node, names));
             }
         }

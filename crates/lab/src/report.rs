@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, CheckResult, Lab, Probe, Status, Step};
+use crate::{Check, CheckResult, Lab, Status, Step};
 
 /// The version of the report format.
 pub const FORMAT_VERSION: u32 = 1;
@@ -130,15 +130,8 @@ impl CheckReport {
 
     /// Creates the report for a check defined in `lab.toml`.
     pub fn new(check: &Check, result: CheckResult) -> Self {
-        let kind = match check.probe() {
-            Probe::Object(_) | Probe::Api { .. } => "api",
-            Probe::Command { .. } => "command",
-            Probe::Http { .. } => "http",
-            Probe::File { .. } => "file",
-            Probe::Dns { .. } => "dns",
-        };
         let hint = crate::state_hint(check, &result);
-        Self { hint, ..Self::implied(&check.id, kind, &check.words, result) }
+        Self { hint, ..Self::implied(&check.id, check.probe().name(), &check.words, result) }
     }
 
     /// Creates the report for a command's implicit check of its exit code or recorded output.

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use lab::{CheckKind, Lab, Step};
+use lab::{Lab, Step};
 use sha2::{Digest, Sha256};
 
 use lab_cluster::engine::{Cluster, EngineError};
@@ -35,8 +35,7 @@ fn later_step_reads_events(lab: &Lab, steps: &[Step]) -> bool {
 /// Returns whether a step's commands or its starting state read events. Its other checks are about what the step itself causes.
 fn reads_earlier_events(step: &Step) -> bool {
     let reads_events = |line: &str| line.contains("docker events");
-    let in_given =
-        step.given.iter().any(|check| matches!(&check.kind, CheckKind::Command { run, .. } if reads_events(run)));
+    let in_given = step.given.iter().filter_map(|check| check.probe().command()).any(reads_events);
     in_given || step.commands_to_run().iter().any(|command| reads_events(&command.line))
 }
 

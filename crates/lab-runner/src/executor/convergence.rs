@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use lab::{Check, Location, Probe, Step};
+use lab::{Check, Step};
 
 use super::{endpoints, history};
 use lab_cluster::engine::{Cluster, FaultState};
@@ -300,19 +300,7 @@ fn relevant<'a>(services: &'a [Service], checks: &[Check]) -> Vec<&'a Service> {
 /// Returns whether a check mentions this service.
 fn mentions(check: &Check, service: &str) -> bool {
     let quoted = format!("`{service}`");
-    let target = match check.probe() {
-        Probe::Object(object) => object.name(),
-        Probe::Api { path, .. } => path,
-        Probe::Command { run, .. } => run,
-        Probe::Http { url, from: Location::Node, .. } => url,
-        Probe::Http { from: Location::Container(container), .. }
-        | Probe::File { source: Location::Container(container), .. } => container.as_str(),
-        Probe::Dns { container, .. } => container,
-        Probe::File { path, .. } => path,
-        _ => "",
-    };
-
-    let mut words = target.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
+    let mut words = check.probe().target().split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
     check.words.contains(&quoted) || words.any(|word| word == service)
 }
 

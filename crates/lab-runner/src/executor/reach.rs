@@ -3,7 +3,7 @@
 //! Steps that can't run there are skipped with a reason. This module predicts them from their text, which doesn't show what
 //! a script or stack file does. The executor skips such a step once the proxy has forbidden one of its requests.
 
-use lab::{Check, Command, LAB_NODE, Location, Probe, Step};
+use lab::{Check, Command, LAB_NODE, Probe, Step};
 
 use lab_cluster::engine::ExternalSwarm;
 
@@ -40,7 +40,8 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
     }
 
     let commands = step.commands_to_run().iter().map(|command| (command.node.as_str(), command.line.as_str()));
-    let check_commands = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
+    let check_commands =
+        step.checks.iter().map(|check| (check.node.as_str(), check.probe().command().unwrap_or_default()));
     if let Some(reason) = commands.chain(check_commands).find_map(|(node, line)| forbidden_command(node, line)) {
         return Some(reason);
     }
@@ -50,7 +51,7 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         return Some(reason);
     }
 
-    if step.checks.iter().any(inspects_containers) {
+    if step.checks.iter().any(|check| check.probe().reaches_containers()) {
         return Some(
             "the step inspects containers, but in a remote swarm they may run on machines that swarmlab can't reach"
                 .to_owned(),
@@ -64,10 +65,6 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         );
     }
     None
-}
-
-fn inspects_containers(check: &Check) -> bool {
-    matches!(check.probe(), Probe::Http { .. } | Probe::Dns { .. } | Probe::File { source: Location::Container(_), .. })
 }
 
 /// Returns why a command line needs more than a manager's API.
@@ -130,13 +127,6 @@ fn network_tool(line: &str) -> Option<&'static str> {
     let is_separator = |c: char| c.is_whitespace() || "|;&('\"".contains(c);
     let mut words = commands.flat_map(|command| command.split(is_separator).take_while(|word| *word != "docker"));
     words.find_map(|word| NETWORK_TOOLS.into_iter().find(|tool| *tool == word))
-}
-
-fn line_of(check: &Check) -> &str {
-    match check.probe() {
-        Probe::Command { run, .. } => run,
-        _ => "",
-    }
 }
 
 /// Returns the first `docker` subcommand in `line` that acts on a machine rather than on the swarm.
