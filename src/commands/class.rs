@@ -280,18 +280,23 @@ fn prove_draws(class: &Class, ids: &[&str], content: &Content) -> Result<(), Cli
 
     interrupt::watch();
     eprintln!("Verifying the incidents of {}.", count(ids.len(), "student"));
-    let mut problems = 0;
+    let mut failed = BTreeSet::new();
     proof::prove_draws(class, ids, &*engine::by_name("embedded")?, content, |proved| {
         eprintln!("  {}, for {}", proved.exercise, proved.variant);
         if !proved.works() {
-            problems += print_proved(&proved);
+            print_proved(&proved);
+            failed.insert(format!("`{}`", proved.draw.unwrap_or(proved.exercise)));
         }
     })?;
 
-    match problems {
-        0 => Ok(()),
-        _ => Err(CliError::usage("not every incident works on this machine, so nothing was handed out")),
+    if failed.is_empty() {
+        return Ok(());
     }
+    Err(CliError::usage(format!(
+        "{} didn't work on this machine, so nothing was handed out. If the machine was busy, try again. Otherwise, correct \
+         what failed, or remove it from [variant] in assignment.toml",
+        Vec::from_iter(failed).join(", ")
+    )))
 }
 
 fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str>) -> Result<(), CliError> {

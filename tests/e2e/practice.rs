@@ -193,7 +193,7 @@ fn refuses_a_draw_that_doesnt_work(account: &Account) {
     for (path, text) in paths.iter().zip(&texts) {
         account.write(path, text.replace("docker service create", "docker service craete"));
     }
-    account.expect("class handout hw --student ada", 2, &["nothing was handed out"]);
+    account.expect("class handout hw --student ada", 2, &["ed` didn't work", "nothing was handed out", "[variant]"]);
     assert!(!account.home.join("hw/handout/ada").exists());
 
     for (path, text) in paths.iter().zip(&texts) {

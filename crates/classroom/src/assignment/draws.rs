@@ -59,6 +59,12 @@ impl Assignment {
         self.draws.contains_key(&exercise.lab.id)
     }
 
+    /// Returns the key of the draw that an edition has for this exercise, or `None` unless the exercise [is drawn](Self::is_drawn).
+    pub fn draw_of<'e>(&self, edition: &'e Edition, exercise: &Exercise) -> Option<&'e str> {
+        let key = edition.values.get(&placeholder_of(&exercise.lab.id));
+        key.filter(|_| self.is_drawn(exercise)).map(String::as_str)
+    }
+
     /// Returns a student's edition if there are draws. They differ in their texts and nodes, so no other edition can stand in for it.
     pub(crate) fn drawn_edition(&self, student: &str) -> Option<Edition> {
         (!self.draws.is_empty()).then(|| self.edition_of(student).ok())?

@@ -23,6 +23,8 @@ pub struct Proved {
     pub variant: String,
     /// The exercise's id.
     pub exercise: String,
+    /// The key of the student's draw, if the exercise has draws.
+    pub draw: Option<String>,
     /// The verification result of each check, or the reason why the exercise couldn't be set up.
     pub proofs: Result<Vec<Proof>, StartError>,
     /// The results of grading the exercise's example answers, both wrong answers and alternative solutions.
@@ -121,5 +123,6 @@ fn prove_one(class: &Class, replayer: &Replayer<'_>, edition: &Edition, exercise
     let trials = listed.answers.into_iter().map(|example| Trial { exercise, fixtures, example });
     let answers = trials.map(|trial| examples::grade(replayer, &trial)).collect();
 
-    Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers, as_student: None }
+    let draw = class.assignment.draw_of(edition, exercise).map(str::to_owned);
+    Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), draw, proofs, answers, as_student: None }
 }
