@@ -62,7 +62,7 @@ impl FrozenQuestion {
     fn with_settings(self, current: &[Question]) -> Question {
         let Self { id, text, title, points } = self;
         match current.iter().find(|question| question.id == id) {
-            Some(question) => Question { text, ..question.clone() },
+            Some(question) => question.clone().with_text(text),
             None => Question { id, text, title, points, rubric: Vec::new() },
         }
     }

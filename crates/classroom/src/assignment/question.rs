@@ -31,6 +31,12 @@ impl Question {
     /// The id of the sheet's block for a message to the teacher.
     pub const MESSAGE: &'static str = "message";
 
+    /// Replaces the text, and the title if that was taken from it.
+    pub(super) fn with_text(self, text: String) -> Self {
+        let title = if self.title == title_of(&self.text) { title_of(&text) } else { self.title };
+        Self { title, text, ..self }
+    }
+
     pub(super) fn read_all(top: &Table<'_, '_>, plans: &[Plan], sink: &mut Sink<'_>) -> Vec<Self> {
         let mut all: Vec<Self> = Vec::new();
         for table in top.tables("question", limits::EXERCISES, sink) {

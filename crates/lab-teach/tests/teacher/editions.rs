@@ -159,6 +159,7 @@ fn a_written_question_is_frozen_but_its_points_are_not() {
     course.configure(&(QUESTION.replace("Why", "Where").replace('2', "3") + &QUESTION.replace("why", "how")));
     let [question] = &course.class().assignment.questions[..] else { panic!("the new question counts") };
     assert_eq!((question.text.as_str(), question.points.to_string()), ("Why did it move?", "3".into()));
+    assert_eq!(question.title, "Why did it move?");
     assert!(freeze::unadopted_edits(&course.class(), &Content::Embedded).unwrap().is_some());
     course.receive("in");
     course.decide("ann/why", give("3"));
