@@ -127,7 +127,7 @@ fn print_farewell() {
     if let Ok(progress_file) = ProgressFile::load()
         && let Ok(open) = progress_file.open()
     {
-        let lab = lab_learner::progress_file::lab_name(&open.chapter);
+        let lab = lab_learner::progress_file::lab_in_words(&open.chapter);
         eprintln!("\nThe server has stopped, but {lab} is still running. Run `swarmlab stop` to shut it down.");
     } else {
         eprintln!("\nThe server has stopped.");

@@ -17,7 +17,7 @@ use crate::consent::Consent;
 use crate::incident::{self, OpenIncident};
 use crate::own_files::{self, OwnFiles};
 use crate::progress_file::student::now;
-use crate::progress_file::{Open, ProgressFile, StepState, cluster_name, lab_name, split_exercise_lab};
+use crate::progress_file::{Open, ProgressFile, StepState, cluster_name, lab_in_words, split_exercise_lab};
 use lab_cluster::engine::{self, Cluster, EngineError};
 use lab_cluster::home::Conflict;
 use lab_runner::content::Content;
@@ -108,10 +108,12 @@ pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliE
     active.engine = engine_name;
     mark_open(&mut active, request.fresh)?;
     match plan {
-        Plan::Keep => say!("The cluster of {} is still running; nothing in it was changed.", active.name()),
+        Plan::Keep => {
+            say!("The cluster of {} is still running; nothing in it was changed.", lab_in_words(&active.lab.id))
+        }
         Plan::Resume => {
             restore::resume(&active, request.listen)?;
-            say!("Resumed {} where you left off.", active.name());
+            say!("Resumed {} where you left off.", lab_in_words(&active.lab.id));
         }
         Plan::Rebuild => restore::put_at(&mut active, request.listen, at.as_ref(), conflict)?,
     }
@@ -166,7 +168,7 @@ fn plan(
         eprintln!(
             "The disks of {} are gone, so the files, volumes and services that you created are lost. \
              Your progress is kept, and swarmlab will now rebuild the lab on new nodes.",
-            lab_name(id)
+            lab_in_words(id)
         );
     }
 
@@ -412,7 +414,7 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
         progress_file.open().is_ok_and(|open| open.unfinished && split_exercise_lab(&open.chapter).is_some());
     let discard = discard || is_half_set_up;
 
-    let name = lab_name(&chapter);
+    let name = lab_in_words(&chapter);
     let message = if discard && delete_cluster(&chapter)? {
         format!("Deleted the cluster of {name}; your progress is kept.")
     } else if halt(&chapter)? {

@@ -157,7 +157,12 @@ pub fn split_exercise_lab(id: &str) -> Option<(&str, &str)> {
     id.split_once('@').map(|(exercise, key)| (key, exercise))
 }
 
-/// Returns what messages call a lab, which is also what `swarmlab start` takes.
+/// Returns what a sentence calls a lab.
+pub fn lab_in_words(id: &str) -> &str {
+    if id == crate::incident::LAB { "the incident" } else { lab_name(id) }
+}
+
+/// Returns the name of a lab that `swarmlab start` takes.
 pub fn lab_name(id: &str) -> &str {
     split_exercise_lab(id).map_or(id, |(_, exercise)| exercise)
 }
