@@ -150,6 +150,28 @@ fn moodles_folders_are_identified_by_participant_number_or_group() {
 }
 
 #[test]
+fn an_address_that_spells_a_name_does_not_tell_namesakes_apart() {
+    let book = german_worksheet(&[(11, "Kim Lee", "kim.lee2@x", "A"), (12, "Kim Lee", "kim.lee@x", "B")]);
+    let roster = b"id,name,email\n100001,Kim Lee,kim.lee2@x\n100002,Kim Lee,kim.lee@x\n";
+    let mut directory = Directory::new(Roster::read("r.csv", roster).0);
+    directory.link(&book);
+
+    assert_eq!(directory.find("Kim Lee"), Match::Ambiguous(vec![0, 1]));
+    for name in ["Kim Lee.md", "hw-kim-lee.zip"] {
+        assert_eq!(directory.identify(name), Match::Ambiguous(vec![0, 1]), "{name}");
+    }
+    for (name, student) in [
+        ("Kim Lee_11_assignsubmission_file", 0),
+        ("Kim Lee_12_assignsubmission_file", 1),
+        ("kim.lee2.md", 0),
+        ("kim.lee@x.md", 1),
+        ("Homework_kim.lee_attempt_2026-10-05-21-59-00_sheet.md", 1),
+    ] {
+        assert_eq!(directory.identify(name), Match::Found(vec![student]), "{name}");
+    }
+}
+
+#[test]
 fn a_student_is_found_by_anything_that_the_roster_has() {
     let text = "Student ID,Username,Name,Email\n\
                 100001,aq,Ada Quill,ada.q@x.edu\n\

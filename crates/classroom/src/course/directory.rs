@@ -220,7 +220,13 @@ impl Directory {
     /// Looks up text that is all one id, login, email address or name.
     pub fn find(&self, text: &str) -> Match {
         let id = self.ids.get(&text.trim().to_lowercase()).map_or(Match::Nobody, |at| Match::Found(vec![*at]));
-        id.or(|| lookup(&self.keys, text)).or(|| lookup(&self.names, text))
+        id.or(|| lookup_in(&[&self.keys, &self.names], &words(text).join(" ")).map_or(Match::Nobody, Match::of))
+    }
+
+    /// Like [`find`](Self::find), for text that a course system has put where a login belongs.
+    fn find_login(&self, text: &str) -> Match {
+        let found = self.find(text);
+        if found.one().is_some() { found } else { lookup(&self.keys, text).or(|| found) }
     }
 
     /// Finds the student that a file or folder is named after.
@@ -281,7 +287,7 @@ impl Directory {
         let splits = label.owner.match_indices('_').map(|(at, _)| label.owner.split_at(at + 1));
         let mut splits = splits
             .filter(|_| label.system == System::Blackboard)
-            .map(|(title, user)| (title.to_owned(), self.find(user)));
+            .map(|(title, user)| (title.to_owned(), self.find_login(user)));
         splits.find(|(_, found)| *found != Match::Nobody)
     }
 
@@ -393,7 +399,7 @@ fn lookup(map: &BTreeMap<String, Students>, text: &str) -> Match {
     map.get(&words(text).join(" ")).map_or(Match::Nobody, Match::of)
 }
 
-/// Looks up part of a longer text in the first of `maps` that has it.
+/// Looks up part of a longer text.
 fn lookup_phrase<'m>(maps: &[&'m BTreeMap<String, Students>], words: &[String]) -> Option<&'m Students> {
     let phrase = words.join(" ");
     // A short number could be a participant number, a submission number or a year.
@@ -401,5 +407,12 @@ fn lookup_phrase<'m>(maps: &[&'m BTreeMap<String, Students>], words: &[String]) 
     if !is_distinctive {
         return None;
     }
-    maps.iter().find_map(|map| map.get(&phrase))
+    lookup_in(maps, &phrase)
+}
+
+/// Looks up a phrase in the first of `maps` that has it, unless a later one adds candidates to those. That happens if an
+/// address such as `kim.lee@` spells its owner's name, which doesn't tell them from a namesake.
+fn lookup_in<'m>(maps: &[&'m BTreeMap<String, Students>], phrase: &str) -> Option<&'m Students> {
+    let found = maps.iter().filter_map(|map| map.get(phrase));
+    found.reduce(|first, later| if later.is_superset(first) { later } else { first })
 }
