@@ -68,8 +68,9 @@ pub(crate) fn unapplied_penalties(assignment: &Assignment, grades: &[Grade]) -> 
     ];
     let warning = |(kind, cause)| {
         let concerned = undated(assignment, grades).filter(|(grade, is_late)| grade.attempt > 0 && *is_late == kind);
-        let ids = Vec::from_iter(concerned.map(|(grade, _)| grade.student.id.as_str()));
-        let example = ids.first()?;
+        let (ids, files): (Vec<_>, Vec<_>) =
+            concerned.map(|(grade, _)| (grade.student.id.as_str(), &grade.submission)).unzip();
+        let example = crate::shell::quote(files.first()?);
         Some(format!(
             "[late] was not applied to {}, because {cause}. Give the times as in `swarmlab mark date {example} '2026-10-05 21:59'`",
             list(&ids)

@@ -84,6 +84,8 @@ fn cause(old: &ExerciseGrade, new: &ExerciseGrade) -> &'static str {
         " (a technical problem in one of the runs)"
     } else if old.most != new.most {
         " (its maximum changed)"
+    } else if old.checks.is_empty() && new.checks.is_empty() {
+        " (the answer, a decision or the rubric changed)"
     } else if differ_by(&old.commands, &new.commands, |ran| &ran.command) {
         " (the answer changed)"
     } else if differ_by(&old.checks, &new.checks, |check| (check.weight, &check.report.expected)) {

@@ -137,7 +137,7 @@ impl Results {
         let kept =
             Vec::from_iter(file.kept().map(|(id, theirs, ours)| format!("{id} ({theirs}; swarmlab gives {ours})")));
         let warning = format!(
-            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked or excused, add --overwrite",
+            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked or excused, run `swarmlab grade` with --overwrite",
             file.name,
             list(&kept.iter().map(String::as_str).collect::<Vec<_>>())
         );

@@ -35,7 +35,8 @@ const NBGRADER: &str = "nbgrader.csv";
 const JUNIT: &str = "junit.xml";
 /// The files that every run for a class writes.
 pub const OF_CLASS: [&str; 7] = [PAGE, ACCOUNT, TABLE, RESULTS, NBGRADER, JUNIT, FEEDBACK];
-const UPLOADS: [&str; 3] = ["moodle.csv", "canvas.csv", "blackboard.csv"];
+/// The files for the course systems to import.
+pub const UPLOADS: [&str; 3] = ["moodle.csv", "canvas.csv", "blackboard.csv"];
 /// The format of [`RESULTS`].
 pub const FORMAT: FileFormat =
     FileFormat { name: "the file of grades", version: report::FORMAT_VERSION, max_bytes: 4 << 30 };

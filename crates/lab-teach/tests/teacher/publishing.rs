@@ -245,6 +245,20 @@ fn another_assignments_export_is_refused() {
 }
 
 #[test]
+fn the_file_to_upload_is_not_taken_for_an_export() {
+    for (is_moodle, upload, copy) in [(true, "moodle.csv", "moodle (1).csv"), (false, "canvas.csv", "canvas.csv")] {
+        let (course, _) = published(is_moodle);
+        course.decide("ann", give("0.5"));
+        publish(&course, None);
+
+        course.write(copy, course.read(&format!("grades/{upload}")));
+        let error = course.marker("teacher").add_export(&course.path(copy), &content()).unwrap_err().to_string();
+        assert!(error.contains("wrote for you to upload"), "{error}");
+        assert_eq!(publish(&course, None).0.len(), 1);
+    }
+}
+
+#[test]
 fn what_an_earlier_release_uploaded_reaches_the_gradebook() {
     let (course, system) = published(true);
     std::fs::remove_dir_all(course.path("gradebook/uploads")).unwrap();

@@ -27,6 +27,12 @@ impl Export {
         let now = Timestamp::now();
         Self { name, bytes, made: path.and_then(modified).map_or(now, |made| made.min(now)) }
     }
+
+    /// Returns whether it's really the file that swarmlab wrote for the upload, or a browser's copy such as `moodle (1).csv`.
+    fn is_upload_of(&self, class: &Class) -> bool {
+        let mut named = reports::UPLOADS.iter().filter(|name| self.name.starts_with(classroom::stem(name)));
+        named.any(|name| std::fs::read(class.folder.join(REPORTS).join(name)).is_ok_and(|bytes| bytes == self.bytes))
+    }
 }
 
 /// The rosters and exports that a gradebook has recorded.
@@ -75,6 +81,14 @@ impl<'s> History<'s> {
 
     /// Adds an export that came with a download to `class`. It dates that work even if the gradebook has a newer one.
     pub fn add(&mut self, mut book: Gradebook, export: &Export, class: &mut Class) -> Result<(), CliError> {
+        if export.is_upload_of(class) {
+            return Err(CliError::usage(format!(
+                "{} is the file that swarmlab wrote for you to upload, so it doesn't show what the course system has. Pass a \
+                 new export instead, under another name",
+                export.name
+            )));
+        }
+
         let known = self.made(&(export.name.clone(), lab_runner::digest::key(&[&export.bytes])));
         book.made = known.or(Some(export.made));
         let last = self.records.iter().flat_map(|record| record.exports.last()).next_back();
