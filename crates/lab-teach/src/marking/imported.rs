@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use classroom::course::{Directory, Gradebook, RosterFormat};
+use classroom::course::{Directory, Gradebook, Match, RosterFormat};
 use classroom::report::term::Column;
-use classroom::{Points, Roster};
+use classroom::{Points, Roster, Student};
 use lab_runner::error::CliError;
 use lab_runner::folder;
 use serde::Deserialize;
@@ -53,9 +53,18 @@ impl Import {
 
         let mut cells = vec![""; roster.students.len()];
         let mut open = Vec::new();
-        let mut directory = Directory::new(roster.clone());
-        for (row, link) in book.students.iter().zip(directory.link(&book)) {
-            match link.or_else(|| directory.find(&row.student.id).one()) {
+        let directory = Directory::new(roster.clone());
+        for (row, link) in book.students.iter().zip(directory.clone().link(&book)) {
+            let found = link.or_else(|| directory.find(&row.student.id).one());
+            if let Some((at, other)) = found.and_then(|at| Some((at, key_of_another(&row.student, at, &directory)?))) {
+                return Err(wrong(format!(
+                    "the row of {} has `{}`, which is another student's; correct that row",
+                    roster.students[at].id,
+                    other.escape_debug()
+                )));
+            }
+
+            match found {
                 Some(student) if !cells[student].is_empty() => {
                     return Err(wrong(format!("two rows are for {}; delete one", roster.students[student].id)));
                 }
@@ -99,4 +108,12 @@ impl Import {
         let mut found = (0..book.header.len()).filter(|at| is_wanted(&book.header[*at]));
         found.next().filter(|_| found.next().is_none())
     }
+}
+
+/// Returns the id, address or name in a `row` that doesn't belong to the student at `position`, but to another.
+fn key_of_another<'r>(row: &'r Student, position: usize, directory: &Directory) -> Option<&'r String> {
+    [&row.id, &row.email, &row.name].into_iter().filter(|key| !key.is_empty()).find(|key| match directory.find(key) {
+        Match::Nobody => false,
+        Match::Found(students) | Match::Ambiguous(students) => !students.contains(&position),
+    })
 }

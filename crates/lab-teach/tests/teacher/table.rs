@@ -52,6 +52,8 @@ fn marks_are_imported_and_the_lowest_is_dropped() {
             "id,points\nann,2\nbne,2\n",
             "`bne` in oral.csv is no single student of the course | oral.csv has no points for ben",
         ),
+        ("id,name,points\nann,Ben Elm,2\n", "the row of ann has `Ben Elm`, which is another student's"),
+        ("id,name,points\nann,Annie,0.5\nben,,2\n", "1,1,0.5,2.5,4,62.5,none"),
         ("id,points\nann,20\n", "`20` for ann; expected 0 to 2 points"),
         ("id,points\nann,1,5\n", "line 2 has more cells than the header"),
         ("id,points\nann,1\nann,2\n", "duplicate id"),
