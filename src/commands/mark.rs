@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use classroom::marking::Decision;
-use classroom::report::Subject;
+use classroom::report::{Subject, Topic};
 use lab::suggestion;
 use lab_cluster::host_command::Format;
 use lab_cluster::{engine, interrupt};
@@ -224,6 +224,9 @@ fn publish(marker: &mut Marker, export: Option<&Path>, format: Format, content: 
     let mut warnings = export.map(|file| marker.add_export(file, content)).transpose()?.unwrap_or_default();
     let (written, mut results) = marker.write_reports(false)?;
     warnings.append(&mut results.warnings);
+    if results.matters().iter().any(|matter| matter.topic == Topic::NotReplayed) {
+        warnings.push("some answers have no replay, as after `class update`. Run `swarmlab grade` first".into());
+    }
     warnings.iter().for_each(|warning| eprintln!("Warning: {warning}."));
     if written.published.is_empty() {
         return Err(CliError::usage("there is no export to compare with; pass one from Moodle, Canvas or Blackboard"));

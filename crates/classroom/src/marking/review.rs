@@ -149,7 +149,8 @@ impl Evidence {
             let open = match attempt {
                 None => open,
                 Some(_) if exercise.points.is_none() => {
-                    Some((Topic::NotReplayed, exercise.trouble.clone().unwrap_or_default()))
+                    let trouble = exercise.trouble.as_deref().unwrap_or_default();
+                    Some((Topic::NotReplayed, format!("{trouble}; run `swarmlab grade` again")))
                 }
                 Some(_) if self.assignment.question(&exercise.id).is_some() => match open {
                     // It has been marked, but has no calculated points that the teacher could accept instead.
