@@ -8,6 +8,9 @@ use crate::report::matter::{Concern, STUDENTS};
 use crate::report::results::list;
 use crate::report::{Subject, Topic};
 
+const WORKSHEET_DATES: &str = "Moodle's worksheet dates work only in `swarmlab grade DOWNLOAD --roster WORKSHEET`, and not if it's \
+                               newer than the download or another worksheet gave the same file another time";
+
 pub(crate) fn about_answer(student: &str, exercise: &str, title: &str, topic: Topic, why: &str) -> Concern {
     let concern = Concern::new(Subject::Answer(student.into(), exercise.into()), topic, why);
     let why = &concern.matter.why;
@@ -52,7 +55,9 @@ pub(crate) fn unknown_penalties(
     );
     let concern = |(grade, _): (&Grade, _)| {
         let why = "the time of submission is unknown, and so is the late penalty";
-        Concern::doubt(&grade.student.id, Topic::Status, why).asking(&question).withholding(true)
+        let is_moodle = Label::parse(&grade.submission).is_some_and(|label| label.system == System::Moodle);
+        let question = if is_moodle { format!("{question}. {WORKSHEET_DATES}") } else { question.clone() };
+        Concern::doubt(&grade.student.id, Topic::Status, why).asking(question).withholding(true)
     };
     undated(assignment, grades)
         .filter(|(grade, is_late)| is_late.unwrap_or_else(|| may_be_late(grade)))

@@ -242,16 +242,21 @@ fn moodle_course() -> Course {
     course
 }
 
-/// Grades one student's answer with a worksheet that lists only them.
-fn from_moodle(course: &Course, student: &str, word: &str, day: u32, grade: &str) {
+/// Returns a worksheet that lists only one student.
+fn worksheet(student: &str, day: u32, grade: &str) -> String {
     let number = student.as_bytes()[0];
     let late = if day > 20 { " - 10 hours late" } else { "" };
-    let worksheet = format!(
+    format!(
         "Identifier,Full name,Email address,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\
          Last modified (grade),Feedback comments\nParticipant {number},{student},{student}@example.org,Submitted for grading{late},\
          {grade},100.00,Yes,\"{day} December 2020, 10:00 AM\",-,\n"
-    );
-    course.write(&format!("{word}/worksheet.csv"), worksheet);
+    )
+}
+
+/// Grades one student's answer with a worksheet that lists only them.
+fn from_moodle(course: &Course, student: &str, word: &str, day: u32, grade: &str) {
+    let number = student.as_bytes()[0];
+    course.write(&format!("{word}/worksheet.csv"), worksheet(student, day, grade));
     course.hand_in(&format!("{word}/{student}_{number}_assignsubmission_file/sheet.md"), sheet(student, word));
 }
 
@@ -279,6 +284,57 @@ fn an_old_download_does_not_get_the_time_of_a_resubmission() {
 
     from_moodle(&course, "ann", "right", 21, "");
     assert_eq!((course.topics(), course.totals()), (vec![], "0.9 0".into()));
+}
+
+/// Grades Ann's answer in an archive that was `saved` on a day of December, with a worksheet of the day on which she `submitted`.
+/// Returns the warnings.
+fn from_archive(course: &Course, word: &str, saved: u32, submitted: u32) -> String {
+    let archive = format!("{saved}.zip");
+    course.write(&archive, zip(&[("ann_97_assignsubmission_file/sheet.md", sheet("ann", word))]));
+    course.write("worksheet.csv", worksheet("ann", submitted, ""));
+    for (file, day) in [(archive.as_str(), saved), ("worksheet.csv", submitted)] {
+        let time: jiff::Timestamp = format!("2020-12-{day}T12:00Z").parse().unwrap();
+        fs::File::options().write(true).open(course.path(file)).unwrap().set_modified(time.into()).unwrap();
+    }
+    course.receive(&archive)
+}
+
+#[test]
+fn an_archive_does_not_have_work_that_was_handed_in_after_it_was_saved() {
+    for (word, expected) in [("right", "0.9 0"), ("third", "0.33 0")] {
+        let course = moodle_course();
+        from_archive(&course, "third", 19, 21);
+        assert!(course.topics().contains(&Topic::Missing), "{word}");
+
+        from_archive(&course, word, 21, 21);
+        assert!(!course.topics().contains(&Topic::Missing), "{word}");
+        if word == "third" {
+            assert_eq!(course.topics(), [Topic::Status]);
+            course.decide("ann:status", Action::Accept);
+        }
+        assert_eq!(course.totals(), expected);
+    }
+}
+
+#[test]
+fn an_old_worksheet_does_not_put_late_work_on_time() {
+    let course = moodle_course();
+    assert!(from_archive(&course, "right", 21, 19).contains("worksheet.csv was saved more than an hour before 21.zip"));
+    from_archive(&course, "right", 21, 21);
+    assert_eq!(course.topics(), [Topic::Missing]);
+
+    from_archive(&course, "right", 22, 21);
+    assert_eq!(course.topics(), [Topic::Status]);
+    course.decide("ann_97_assignsubmission_file", Action::Date("2020-12-21 10:00".into()));
+    assert_eq!(course.totals(), "0.9 0");
+}
+
+#[test]
+fn work_that_was_saved_on_time_stays_so_when_it_is_handed_in_again() {
+    let course = moodle_course();
+    assert_eq!(from_archive(&course, "right", 19, 19), "");
+    assert_eq!(from_archive(&course, "right", 21, 21), "");
+    assert_eq!((course.topics(), course.totals()), (vec![], "1 0".into()));
 }
 
 #[test]

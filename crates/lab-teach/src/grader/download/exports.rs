@@ -5,13 +5,16 @@ use std::path::Path;
 
 use classroom::course::{Enrolled, Gradebook};
 use classroom::due::moment;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use lab_runner::assignment::{Class, modified};
 use lab_runner::error::CliError;
 
 use super::record::{self, Record};
 use crate::gradebook::{REPORTS, Store};
 use crate::grader::reports;
+
+/// Files that were saved within this time count as one state of the course system.
+const SAME_VISIT: SignedDuration = SignedDuration::from_hours(1);
 
 /// An export that came with a download.
 pub(super) struct Export {
@@ -26,6 +29,18 @@ impl Export {
     pub fn new(name: String, bytes: Vec<u8>, path: Option<&Path>) -> Self {
         let now = Timestamp::now();
         Self { name, bytes, made: path.and_then(modified).map_or(now, |made| made.min(now)) }
+    }
+
+    /// Returns a warning if this worksheet could make late work in a `download`, which was `saved` later, seem earlier.
+    pub fn warning_if_older(&self, download: &str, saved: Timestamp, class: &Class) -> Option<String> {
+        let may_be_late = class.assignment.late.is_some() && class.assignment.due.as_ref()?.at < saved;
+        (may_be_late && saved.duration_since(self.made) > SAME_VISIT).then(|| {
+            format!(
+                "{} was saved more than an hour before {download}, so work that was handed in again since then gets its \
+                 earlier time. Download both again",
+                self.name
+            )
+        })
     }
 
     /// Returns whether it's really the file that swarmlab wrote for the upload, or a browser's copy such as `moodle (1).csv`.

@@ -23,7 +23,7 @@ use classroom::marking::Arrival;
 use classroom::submission::{Content, Entry, FileRecord, FileStatus, RawSubmission, Upload};
 use classroom::{decode_name, limits};
 use jiff::Timestamp;
-use lab_runner::assignment::Class;
+use lab_runner::assignment::{Class, modified};
 use lab_runner::error::CliError;
 
 use crate::gradebook::{self, Store};
@@ -58,6 +58,8 @@ pub struct Download {
     pub graded_earlier: BTreeSet<String>,
     /// The course system's exports that came with it.
     exports: Vec<Export>,
+    /// When it was saved at the latest, if its times come from Moodle's worksheet.
+    saved: Option<Timestamp>,
 }
 
 /// One attempt. Reading on demand avoids holding all submissions in memory at once.
@@ -229,11 +231,18 @@ impl Download {
             if let Some(student) = expected.student {
                 metadata.students.insert(0, vec![student.to_owned()]);
             }
-            Self::of_one(name, root, &metadata, listing.index, class)
+            Self::of_one(name.clone(), root, &metadata, listing.index, class)
         };
         if download.pending.is_empty() {
             let advice = "put the download from your course system into it";
             return Err(CliError::usage(format!("{} is empty; {advice}", path.display())));
+        }
+
+        if class.gradebooks[..fresh_books].iter().any(|(book, _)| book.moodle().is_some()) {
+            // An unpacked folder's times say nothing about when it was downloaded.
+            let archive = modified(&path).filter(|_| path.is_file() && !download.is_single);
+            download.saved = archive.into_iter().chain([Timestamp::now()]).min();
+            download.warnings.extend(archive.and_then(|saved| exports.last()?.warning_if_older(&name, saved, class)));
         }
 
         download.exports = exports;

@@ -27,6 +27,10 @@ struct Work {
     times: BTreeMap<String, [Option<Timestamp>; 2]>,
     /// The exports that gave it the course system's time, by source.
     dated_by: BTreeMap<String, Vec<(String, String)>>,
+    /// When the first download that had it was saved at the latest, if a worksheet dated that.
+    saved: Option<Timestamp>,
+    /// When the last download was saved that had it, but came with a worksheet that shows later work.
+    outdated: Option<Timestamp>,
     /// The number of the last record that had it.
     last_seen: usize,
     content: String,
@@ -141,7 +145,7 @@ fn last_received(all: &[Work], class: &Class) -> BTreeMap<usize, Timestamp> {
     let mut times: BTreeMap<usize, Vec<Option<Timestamp>>> = BTreeMap::new();
     for work in all {
         for author in anonymous::authors(&work.pending, class) {
-            times.entry(author).or_default().push(work.last_received());
+            times.entry(author).or_default().push(work.last_received().max(work.outdated));
         }
     }
 
@@ -191,8 +195,15 @@ impl Work {
         let [content, unsigned] =
             [content, unsigned].map(|parts| key(&Vec::from_iter(parts.iter().map(String::as_bytes))));
         let Receipt { name, path, listed, is_nested, submitted, received, comment, .. } = receipt.clone();
-        let times = [submitted, received].map(|time| time.as_deref().and_then(moment));
+        let [listed_time, received] = [submitted, received].map(|time| time.as_deref().and_then(moment));
+
+        // A time in the future only shows that the clocks differ.
+        let saved = record.saved.as_deref().and_then(moment).filter(|_| received <= moment(&record.time));
+        let outdated = saved.filter(|saved| received > Some(*saved));
+        let times = [listed_time, received.filter(|_| outdated.is_none())];
         Ok(Self {
+            saved,
+            outdated,
             arrival: arrival(record, &path, &content),
             pending: Pending { name, path, files, listed, is_nested, comment, is_recorded: true, ..Pending::default() },
             times: [(record.source.clone(), times)].into(),
@@ -258,7 +269,27 @@ impl Work {
             *known = [listed, received.or(known[1])];
         }
         self.arrival.copies.extend(later.arrival.copies);
+        self.saved = self.saved.into_iter().chain(later.saved).min();
+        self.outdated = self.outdated.max(later.outdated);
         self.last_seen = later.last_seen;
+    }
+
+    /// Returns when the course system first received it. A worksheet names no file, so of two times before the file was first
+    /// saved, the earlier may be that of other work. If that would change the penalty, the time is unknown.
+    fn first_received(&self, class: &Class) -> Option<Timestamp> {
+        let times = self.times.values().filter_map(|[_, received]| *received);
+        let Some(saved) = self.saved else { return times.min() };
+        let possible = BTreeSet::from_iter(times.filter(|time| *time <= saved));
+        if possible.len() < 2 {
+            return possible.first().copied();
+        }
+
+        let author = anonymous::authors(&self.pending, class).first().map(|at| class.roster.students[*at].id.as_str());
+        let penalty = |time: Option<&Timestamp>| {
+            let late = class.assignment.lateness_of(author.unwrap_or_default(), time.copied());
+            late.map_or((false, 0), |late| (late.closed, late.percent))
+        };
+        possible.first().copied().filter(|_| penalty(possible.first()) == penalty(possible.last()))
     }
 
     /// Applies the teacher's decisions and settings. Returns the file's record if it isn't graded.
@@ -288,10 +319,10 @@ impl Work {
             return Some(FileRecord::ignored(&pending.path, "this earlier version of the file names no student"));
         }
 
-        let earliest = |kind: usize| self.times.values().filter_map(|times| times[kind]).min();
+        let listed = self.times.values().filter_map(|[listed, _]| *listed).min();
         let decided = date.and_then(|date| if let Ruling::Date(time) = &date.ruling { moment(time) } else { None });
-        pending.submitted = decided.or_else(|| pending.listed_time(index, class)).or(earliest(0));
-        pending.received = earliest(1);
+        pending.submitted = decided.or_else(|| pending.listed_time(index, class)).or(listed);
+        self.pending.received = self.first_received(class);
         None
     }
 }

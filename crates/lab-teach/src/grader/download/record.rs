@@ -35,6 +35,9 @@ pub(super) struct Record {
     /// When each of those was saved. Release 0.4.0 didn't record that, or the students.
     #[serde(default)]
     pub made: Vec<String>,
+    /// When it was saved at the latest, if Moodle's worksheet gave the times. That may be of another day.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved: Option<String>,
     /// The roster of that day.
     #[serde(default)]
     pub students: Vec<Student>,
@@ -114,6 +117,7 @@ impl Download {
             roster: if exports.is_empty() { String::new() } else { roster_digest(class, exports.len()) },
             graded_earlier: if earlier.is_empty() { previous.submitters() } else { Vec::new() },
             made: self.exports.iter().map(|export| sortable(export.made)).collect(),
+            saved: self.saved.map(sortable),
             students: class.roster.students.clone(),
             source,
             exports,
@@ -122,8 +126,8 @@ impl Download {
         let latest_exports = earlier.iter().map(|other| &other.exports).rfind(|exports| !exports.is_empty());
         let changes_exports = !record.exports.is_empty() && latest_exports != Some(&record.exports);
         let is_known = earlier.into_iter().rfind(|other| other.source == record.source).is_some_and(|latest| {
-            record
-                == Record { time: record.time.clone(), made: record.made.clone(), graded_earlier: Vec::new(), ..latest }
+            let Record { time, made, saved, .. } = record.clone();
+            record == Record { time, made, saved, graded_earlier: Vec::new(), ..latest }
         });
         if is_known && !changes_exports { Ok(()) } else { store.add_download(&record, now) }
     }
