@@ -23,6 +23,8 @@ machine() {
     install -m 755 "$cache/tools-${tools##*/}"/bin/{actionlint,docker,cargo-deny,shellcheck} "$tools"
   fi
   rustup target add wasm32-unknown-unknown i686-unknown-linux-musl x86_64-apple-darwin x86_64-pc-windows-gnu >/dev/null 2>&1 || true
+  # The pages' tests need axe-core.
+  npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
   id "$user" >/dev/null 2>&1 || useradd -m "$user"
   # Installing Docker may have started it.
   hide_docker

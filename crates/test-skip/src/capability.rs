@@ -114,6 +114,7 @@ pub(crate) fn remedy(name: &str) -> String {
         "ptrace" => "start the container with --cap-add SYS_PTRACE",
         "ipv6" => "enable IPv6 in the kernel",
         "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",
+        "axe-core" => "run `npm ci --prefix .ci`",
         "docker-28" => "put version 28.2 or 28.3 of Docker's CLI on the PATH",
         program => return crate::programs::remedy(program),
     };

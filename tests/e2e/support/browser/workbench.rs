@@ -162,7 +162,8 @@ impl Browser {
     #[track_caller]
     pub fn assert_accessible(&mut self) {
         let axe = Path::new(env!("CARGO_MANIFEST_DIR")).join(".ci/node_modules/axe-core/axe.min.js");
-        self.value(&(std::fs::read_to_string(axe).expect("`npm ci --prefix .ci` has installed axe-core") + "; null"));
+        let Ok(axe) = std::fs::read_to_string(axe) else { return test_skip::skip("axe-core") };
+        self.value(&(axe + "; null"));
 
         for theme in ["navy", "light"] {
             self.value(&format!("document.querySelector('#mdbook-theme-{theme}').click()"));
