@@ -287,6 +287,11 @@ fn an_incident_is_judged_live_and_its_cause_is_never_sent() {
         host.until_seat(id, "handed in");
     }
 
+    // The checks after an incident's first failure didn't run, so the debrief doesn't call them failed.
+    host.press("debriefs");
+    let debrief = host.get(&format!("/{}/?homework", host.key_of("bob"))).1;
+    assert!(debrief.contains("○ Every node is ready") && debrief.contains("✗ The trouble in the ticket"), "{debrief}");
+
     assert_eq!(host.end(Signal::SIGINT), Some(0));
     teacher.expect("mark list", 0, &["Nothing needs you"]);
     teacher.expect("class table .", 0, &["ada@example.edu,5,", "bob@example.edu,0,"]);

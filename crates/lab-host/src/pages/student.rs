@@ -73,9 +73,9 @@ fn debrief(host: &Host, seat: &lab_sandbox::seat::Seat, student: &str) -> Markup
 
 fn task_debrief(exercise: &Exercise, verdict: Option<&Verdict>) -> Markup {
     let step = exercise.step();
-    let has_passed = |id: &str| {
-        verdict.iter().flat_map(|verdict| &verdict.result.checks).any(|one| one.id == id && one.status == Status::Pass)
-    };
+    let reports = || verdict.iter().flat_map(|verdict| &verdict.result.checks);
+    let has_passed = |id: &str| reports().any(|one| one.id == id && one.status == Status::Pass);
+    let is_untried = |id: &str| reports().any(|one| one.id == id && one.is_untried());
     html! {
         details { summary { "The task" } (PreEscaped(from_markdown(&step.task))) }
         @match verdict {
@@ -83,10 +83,16 @@ fn task_debrief(exercise: &Exercise, verdict: Option<&Verdict>) -> Markup {
             Some(verdict) if verdict.result.trouble.is_some() => p { "Your teacher marks this task by hand." },
             Some(_) => ul.checks {
                 @for check in exercise.checks.iter().filter(|one| !one.hidden).map(|one| &one.check) {
-                    @let (class, sign) = if has_passed(&check.id) { ("solved", "✓") } else { ("unsolved", "✗") };
-                    li class=(class) { (sign) " " (PreEscaped(line(&check.words))) }
+                    @let words = PreEscaped(line(&check.words));
+                    @if has_passed(&check.id) {
+                        li.solved { "✓ " (words) }
+                    } @else if is_untried(&check.id) {
+                        li.quiet { "○ " (words) " Not checked, because an earlier check failed." }
+                    } @else {
+                        li.unsolved { "✗ " (words) }
+                    }
                 }
-                @if exercise.checks.iter().any(|one| one.hidden && !has_passed(&one.check.id)) {
+                @if exercise.checks.iter().any(|one| one.hidden && !has_passed(&one.check.id) && !is_untried(&one.check.id)) {
                     li.unsolved { "✗ A hidden check failed." }
                 }
             },

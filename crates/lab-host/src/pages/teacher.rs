@@ -77,7 +77,7 @@ fn summary(host: &Host, state: &Live) -> Markup {
             },
             (Some(_), Some(seconds)) => p.exam {
                 span { b { (minutes(Duration::from_secs(seconds))) } " left" }
-                span { (count(&|seat| left(seat).is_some())) " of " (everyone) " are working." }
+                span { (count(&|seat| left(seat).is_some())) " of " (everyone) " still have time." }
             },
             (Some(_), None) if count(&|seat| state.is_settled(seat)) < everyone => p.exam { "Time is up. The last clusters are being judged." },
             (Some(_), None) => p.exam.quiet-room {
