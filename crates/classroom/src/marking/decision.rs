@@ -133,11 +133,14 @@ pub(super) struct Level {
 }
 
 impl Level {
-    /// Returns the level that has these points, and with whose words the comment starts.
+    /// Returns the level that has these points, and with whose words the comment starts, whatever the case and punctuation.
     pub fn of(rubric: &Rubric, points: Points, comment: &str) -> Option<Self> {
         let levels = rubric.iter().enumerate().filter(|(_, level)| level.0 == points);
         let levels = levels.map(|(position, (_, words))| Self { position, comment: one_line(words) });
-        levels.filter(|level| comment.starts_with(&level.comment)).max_by_key(|level| level.comment.len())
+        let letters = |text: &str| text.to_lowercase().replace(|one: char| !one.is_alphanumeric(), "");
+        levels
+            .filter(|level| letters(comment).starts_with(&letters(&level.comment)))
+            .max_by_key(|level| level.comment.len())
     }
 
     /// Returns its points today. A level is known by its comment, or else by its position and the points that it `had`.

@@ -103,7 +103,7 @@ fn a_partner_who_is_added_later_gets_the_works_mark() {
 #[test]
 fn a_mark_follows_its_level_of_the_rubric() {
     let course = course();
-    mark(&course, "ann/why", "1", "Half the story. Who drained it?");
+    mark(&course, "ann/why", "1", "half the story; who drained it?");
     mark(&course, "cam/why", "1", "See me.");
     course.edit("assignment.toml", "points = 1, comment", "points = 2, comment");
     assert_eq!(course.totals(), "3 3 2 0 0");
