@@ -168,6 +168,7 @@ fn decisions_last_and_work_adds_up() {
     teacher.expect("grade mail.md --trusted", 1, &["trial", "--keep"]);
     teacher.expect("class table .", 0, &["bob,Bob Marsh,,4,"]);
     teacher.write("hw/late/cy.md", sheet("cy", "hello", ""));
+    assert!(!teacher.expect("grade late/cy.md --trusted", 0, &["trial"]).contains("bob"));
     teacher.expect("grade late --trusted", 0, &["3 of 3 submitted"]);
     teacher.expect("grade mail.md --trusted --keep --student bob", 1, &["changed since tutor gave 4"]);
     teacher.expect("mark accept bob/note", 0, &["Total: 8"]);

@@ -210,7 +210,7 @@ fn resolve((name, line): &mut Named, directory: &Directory, found: &mut Vec<Diag
                 FILE,
                 *line,
                 format!("`{}` is not in the roster", cut(name)),
-                "a student's id, login, email address or name",
+                "a student's id, login, email address or name, as the roster has it now",
             );
             found.push(error.did_you_mean(name, students.iter().map(|student| student.id.as_str())));
             None

@@ -50,6 +50,11 @@ impl Evidence {
         let mut concerns = self.by_rules(log, &results, &is_settled, now);
         concerns.retain(|concern| !is_settled(&concern.matter.subject));
         marking.concerns.append(&mut concerns);
+        if self.is_trial() {
+            // The others' work is absent, so every decision about it would seem outdated.
+            let has_work = |id: &str| !self.submissions_of(id).is_empty();
+            marking.concerns.retain(|concern| concern.matter.subject.student().is_none_or(has_work));
+        }
         self.defer_strangers(&mut marking.concerns);
         marking.concerns.extend(self.about_later_editions(log, &is_settled));
 

@@ -23,6 +23,7 @@ enum Finding {
     Unmatched,
     BeforeCutoff,
     StillOpen,
+    LaterThanShown,
     OtherDeadline,
     NoTime,
 }
@@ -100,6 +101,13 @@ impl Finding {
         }
 
         let loses_points = is_closed || grade.late.as_ref().is_some_and(|late| late.percent > 0);
+        if loses_points
+            && state.is_late == Some(false)
+            && state.submitted.is_some_and(|shown| shown + DATE_PRECISION <= submitted)
+        {
+            return Some(Self::LaterThanShown);
+        }
+
         let is_extended = assignment.exceptions.extension_of(&grade.student.id).is_some();
         let was_due_earlier = !is_extended && state.due.is_some_and(|own| due.at.duration_since(own) >= DATE_PRECISION);
         let disagrees = if state.is_late? { was_due_earlier } else { loses_points };
@@ -112,6 +120,9 @@ impl Finding {
         let (topic, why) = match self {
             Self::Unreadable => (Topic::Status, "swarmlab can't read the status or date in the worksheet"),
             Self::OtherDeadline => (Topic::Status, "Moodle and assignment.toml disagree about the deadline"),
+            Self::LaterThanShown => {
+                (Topic::Status, "the graded work is late, but the student's own submission in Moodle isn't")
+            }
             Self::NoTime => (Topic::Status, "the worksheet doesn't show this work or its time"),
             Self::Draft => (Topic::Draft, "Moodle has only a draft"),
             Self::NotDownloaded => (Topic::Missing, "the worksheet shows work, but no download has it"),
@@ -170,6 +181,10 @@ impl Finding {
             Self::OtherDeadline => format!(
                 "Moodle and assignment.toml disagree about the deadline of {students}, so the file to upload has no grade for them. \
                  Check `due`, `time_zone` and [extensions], or add --ignore-status to go by assignment.toml"
+            ),
+            Self::LaterThanShown => format!(
+                "the graded work of {students} is late, but their own submission in Moodle isn't, so the file to upload has no grade \
+                 for them. It may be a partner's. Accept the penalty with `swarmlab mark`, or withdraw or date that file"
             ),
             Self::NoTime => format!(
                 "the worksheet doesn't show the work of {students} or its time, so the file to upload has no grade for them. \

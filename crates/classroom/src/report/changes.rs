@@ -25,6 +25,9 @@ pub fn between(before: &Results, after: &Results) -> Vec<String> {
                 if before.class.assignment.edition != *edition && old.attempt == new.attempt {
                     why.push(format!("this follows your update to edition `{edition}`"));
                 }
+                if after.excused.contains(id) {
+                    why.push("the student is excused, so no points count".into());
+                }
                 lines.push(format!("{id}: {} -> {}: {}", result(old), result(new), why.join("; ")));
             }
         }

@@ -338,6 +338,29 @@ fn work_that_was_saved_on_time_stays_so_when_it_is_handed_in_again() {
 }
 
 #[test]
+fn a_late_partner_is_not_taken_for_another_deadline() {
+    let course = moodle_course();
+    course.edit("assignment.toml", "keep =", "groups = [[\"ann\", \"ben\"]]\nkeep =");
+    from_moodle(&course, "ann", "third", 19, "");
+    from_moodle(&course, "ben", "right", 21, "");
+    let queue = course.marker("teacher").queue();
+    assert!(queue.len() == 1 && queue[0].why.contains("the student's own submission in Moodle isn't"));
+
+    course.decide("ann:status", Action::Accept);
+    assert_eq!(course.totals(), "0.9 0.9");
+}
+
+#[test]
+fn new_work_of_an_excused_student_is_not_reported_as_counting() {
+    let course = course();
+    course.decide("cam", Action::Excuse);
+    course.grade("in");
+    course.write("in/cam.md", sheet("cam", "right"));
+    course.grade("in");
+    assert!(course.read("grades/changes.txt").contains("the student is excused, so no points count"));
+}
+
+#[test]
 fn accepting_one_resubmission_does_not_hide_the_next() {
     let course = moodle_course();
     from_moodle(&course, "ann", "third", 17, "");
