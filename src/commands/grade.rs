@@ -344,7 +344,7 @@ fn is_accepted(args: &Args, scope: &Scope, matter: &Matter) -> bool {
     let is_other_student = matches!((scope, matter.subject.student()), (Scope::Student(one), Some(other)) if !one.eq_ignore_ascii_case(other));
     let is_other_exercise =
         matches!((&args.exercise, &matter.subject), (Some(one), Subject::Answer(_, other)) if one != other);
-    has_flag && !is_other_student && !is_other_exercise
+    has_flag && !matter.needs_own_decision && !is_other_student && !is_other_exercise
 }
 
 fn grade_options(args: &Args, scope: &Scope, out: OutputDir) -> GradeOptions {

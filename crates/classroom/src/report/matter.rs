@@ -102,6 +102,8 @@ pub struct Matter {
     pub topic: Topic,
     /// The reason, as a clause without a full stop.
     pub why: String,
+    /// Whether a flag that accepts all matters of its kind must leave it open.
+    pub needs_own_decision: bool,
 }
 
 impl Matter {
@@ -140,7 +142,8 @@ pub(crate) enum Urgency {
 
 impl Concern {
     pub fn new(subject: Subject, topic: Topic, why: impl Into<String>) -> Self {
-        let matter = Matter { subject, topic, why: why.into().replace(char::is_control, " ") };
+        let matter =
+            Matter { subject, topic, why: why.into().replace(char::is_control, " "), needs_own_decision: false };
         Self { matter, urgency: Urgency::Decision, sentence: None, withholds: false, remark: None }
     }
 

@@ -92,6 +92,8 @@ pub(super) struct Line {
     pub is_locked: bool,
     /// Whether theirs stays although it differs, because it's locked or a person entered it.
     pub is_kept: bool,
+    /// Whether theirs is an excuse, or for work that swarmlab doesn't have. Only a decision about this student replaces that.
+    pub is_protected: bool,
     /// Whether the file should excuse the student.
     pub is_excused: bool,
     /// What earlier files had.
@@ -121,7 +123,9 @@ impl GradeFile {
                 "the course system's grade is `{theirs}`, and swarmlab's is {ours} on that scale. Accept to replace it, or \
                  {keep} to keep it"
             );
-            Concern::new(course_grade(id, theirs), Topic::CourseGrade, why)
+            let mut concern = Concern::new(course_grade(id, theirs), Topic::CourseGrade, why);
+            concern.matter.needs_own_decision = self.lines[id].is_protected;
+            concern
         })
     }
 }
@@ -137,13 +141,17 @@ impl Results {
         let kept =
             Vec::from_iter(file.kept().map(|(id, theirs, ours)| format!("{id} ({theirs}; swarmlab gives {ours})")));
         let warning = format!(
-            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked or excused, run `swarmlab grade` with --overwrite",
+            "{} keeps the grades that the course system already has for {}. To replace those that aren't locked, excused or for missing work, run `swarmlab grade` with --overwrite",
             file.name,
             list(&kept.iter().map(String::as_str).collect::<Vec<_>>())
         );
         let concern = |(id, ..): (&str, _, _)| Concern::warning(Subject::Total(id.into()), &warning).withholding(true);
         self.raise(&Vec::from_iter(file.kept().map(concern)));
     }
+}
+
+fn has_nothing(grade: &Grade) -> bool {
+    grade.standing == Standing::Missing && grade.submission.is_empty()
 }
 
 fn course_grade(student: &str, grade: &str) -> Subject {
@@ -221,8 +229,7 @@ impl<'a> Export<'a> {
     fn points(&self, grade: &Grade, shows_work: bool) -> Option<Points> {
         let has_extension = self.assignment.exceptions.extension_of(&grade.student.id).is_some();
         let is_doubtful = self.has_unassigned_work || shows_work || has_extension;
-        let submitted_nothing = grade.standing == Standing::Missing && grade.submission.is_empty();
-        if submitted_nothing && is_doubtful { None } else { grade.points }
+        if has_nothing(grade) && is_doubtful { None } else { grade.points }
     }
 
     /// Returns the new content of a student's cell in `column`, or `None` to leave it as it is.
@@ -256,13 +263,17 @@ impl<'a> Export<'a> {
         let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
         let is_their_excuse = system == Some(System::Canvas) && current == EXCUSED && !given.excused;
         let shows_work = state.has_work || !(is_empty || is_ours || is_their_excuse);
-        if !line.is_excused && (self.results.is_withheld(id) || self.points(grade, shows_work).is_none()) {
+        let is_for_other_work = has_nothing(grade) && !(is_empty || is_status || is_ours);
+        line.is_protected = !line.is_excused && (is_their_excuse || is_for_other_work);
+
+        let has_points = is_for_other_work || self.points(grade, shows_work).is_some();
+        if !line.is_excused && (self.results.is_withheld(id) || !has_points) {
             return None;
         }
 
         // A grade that a person entered stays, and is reported if it differs.
         let accepted = self.results.treatments.get(id).map(|treatment| &treatment.accepted);
-        let is_overruled = (self.decisions.overwrite && !is_their_excuse)
+        let is_overruled = (self.decisions.overwrite && !line.is_protected)
             || accepted.is_some_and(|all| all.contains(&course_grade(id, current)));
         if state.is_locked || !(is_empty || is_status || is_ours || is_overruled) {
             line.is_kept = line.is_excused || amount(current) != line.ours;

@@ -226,6 +226,28 @@ fn an_older_export_of_canvas_does_not_hide_a_persons_grade() {
 }
 
 #[test]
+fn no_flag_replaces_an_excuse_or_a_grade_for_work_on_paper() {
+    let course = Course::new();
+    course.write("in/ann.md", sheet("ann", "right"));
+    course.hand_in("in/ben.md", sheet("ben", "right"));
+    let mut system = System::new(false);
+    for (student, grade) in ["EX", "40", "70"].into_iter().enumerate() {
+        system.set(student, grade);
+    }
+    remedies(&course, &system);
+    assert_eq!(course.totals(), "open open open 0 0");
+
+    let mut marker = course.marker("teacher");
+    marker.accept_all(|matter| !matter.needs_own_decision).unwrap();
+    marker.write_reports(true).unwrap();
+    system.upload(&course);
+    assert_eq!(system.grades.clone().map(|(grade, _)| grade), ["EX", "100", "70", "0", "0"]);
+
+    course.decide("cam", give("0.7"));
+    assert_eq!(course.totals(), "open 1 0.7 0 0");
+}
+
+#[test]
 fn a_cleared_grade_does_not_hide_a_new_excuse() {
     let (course, mut system) = published(false);
     system.set(0, "");
