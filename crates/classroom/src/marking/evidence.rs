@@ -157,6 +157,12 @@ impl Evidence {
         self.assignment.has_changed_checks(&self.intake.origins[index].stamp, exercise)
     }
 
+    /// Returns whether a submission's handout asked an exercise or question differently, or not at all.
+    pub fn was_asked_differently(&self, index: usize, exercise: &str) -> bool {
+        let origin = &self.intake.origins[index];
+        self.assignment.changed_for(&origin.stamp, &origin.variant).is_some_and(|changed| changed.contains(&exercise))
+    }
+
     /// Returns the students who have handed in work together with this one.
     pub(super) fn partners(&self, student: &str) -> BTreeSet<&str> {
         let files = self.submissions_of(student).iter().map(|at| &self.intake.files[self.intake.origins[*at].file]);

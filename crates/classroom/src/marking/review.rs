@@ -194,7 +194,17 @@ impl Evidence {
 
         let attached =
             self.graded(grade).and_then(|index| Some(&*self.intake.origins[index].unexplained.as_ref()?.example));
-        let elsewhere = attached.or(self.messages.contains_key(&grade.student.id).then_some("the message"))?;
+        let message = self.messages.contains_key(&grade.student.id).then_some("the message");
+
+        // Only one attempt counts, but a sheet without commands was probably meant to add to it.
+        let is_addition = |at: &&usize| {
+            let sheet = &self.intake.submissions[**at].sheet;
+            sheet.as_ref().is_some_and(|sheet| sheet.is_blank()) && !self.written(**at, &question.id).is_empty()
+        };
+        let addition = self.submissions_of(&grade.student.id).iter().find(is_addition);
+        let addition = addition.map(|at| format!("`{}`", self.intake.files[self.intake.origins[*at].file].path));
+
+        let elsewhere = attached.or(message).or(addition.as_deref())?;
         Some(format!("the block is empty, but {elsewhere} may be the answer"))
     }
 

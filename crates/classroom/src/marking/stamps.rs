@@ -41,7 +41,14 @@ pub(crate) fn concerns(
         for mismatch in Mismatch::all(assignment, origin) {
             let fact = mismatch.describe(assignment, STUDENTS);
             if !mismatch.may_cost_points(assignment, grade, is_settled) {
-                concerns.push(Concern::warning(subject.clone(), format!("{fact}. That cost them no points")));
+                let is_written = |id: &&str| assignment.question(id).is_some();
+                let effect = match &mismatch {
+                    Mismatch::EarlierEdition { changed, .. } if changed.iter().any(is_written) => {
+                        "Allow for that in the marks of their written answers"
+                    }
+                    _ => "That cost them no points",
+                };
+                concerns.push(Concern::warning(subject.clone(), format!("{fact}. {effect}")));
                 continue;
             }
 
@@ -84,7 +91,7 @@ impl<'a> Mismatch<'a> {
         undecided.any(|exercise| match self {
             // Another edition may not have had the exercise at all.
             Self::UnknownEdition { .. } => true,
-            // The person who marks a written answer sees how it was asked.
+            // The person who marks a written answer is told that it was asked differently.
             Self::EarlierEdition { .. } if exercise.answered && assignment.question(&exercise.id).is_some() => false,
             Self::EarlierEdition { changed, .. } => changed.contains(&exercise.id.as_str()),
             Self::UnknownBook | Self::Variant(_) | Self::Release(_) => exercise.answered,

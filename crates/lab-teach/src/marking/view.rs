@@ -289,6 +289,11 @@ impl Marker {
             return;
         };
 
+        if index.is_some_and(|index| self.evidence().was_asked_differently(index, &answer.id)) {
+            item.notes
+                .push("The student's handout asked this differently, or not at all. The task here is today's.".into());
+        }
+
         item.title.clone_from(&answer.title);
         item.points = answer.points;
         item.most = answer.most;

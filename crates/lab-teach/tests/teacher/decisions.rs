@@ -66,6 +66,13 @@ fn a_sheet_with_only_a_written_answer_is_work() {
     assert_eq!(course.totals(), "open 0 0 0 0");
     let shown = serde_json::to_string(&item(&course, "ann/why")).unwrap();
     assert!(shown.contains("It was drained.") && shown.contains("commands are in another attempt"), "{shown}");
+
+    // The second attempt can't be the best, if the exercise is worth more than the question.
+    course.edit("assignment.toml", "last", "best");
+    course.edit("assignment.toml", "points = 1\n", "points = 6\n");
+    assert_eq!(item(&course, "ann/why").why.unwrap(), "the block is empty, but `ann.md` may be the answer");
+    course.decide("ann/why", give("4"));
+    assert_eq!(course.totals(), "10 0 0 0 0");
 }
 
 #[test]

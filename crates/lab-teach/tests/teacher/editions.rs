@@ -168,6 +168,8 @@ fn a_written_question_is_frozen_but_its_points_are_not() {
     // Neither of them saw the new question, so its zero isn't theirs.
     assert_eq!(hand_out(&course).replaced.unwrap().1.len(), 2);
     assert_eq!(course.topics(), [Topic::Edition; 2]);
+    let marker = course.marker("teacher");
+    assert!(marker.item(&marker.find("ann/why").unwrap()).notes.concat().contains("asked this differently"));
 }
 
 #[test]
