@@ -29,6 +29,13 @@ impl Gradebook {
         by_dates.then(by_names.unwrap_or(Ordering::Equal)).then_with(|| unanimous(by_grades))
     }
 
+    /// Returns a student who has a later deadline in the `other` worksheet.
+    pub fn lacks_extension_in(&self, other: &Self, due: Option<&Due>) -> Option<&Enrolled> {
+        let granted =
+            BTreeMap::from_iter(other.students.iter().map(|row| (&row.student.id, other.state(row, due).due)));
+        self.students.iter().find(|row| granted.get(&row.student.id).is_some_and(|at| *at > self.state(row, due).due))
+    }
+
     /// Returns when a student's submission or grade in Moodle was last modified.
     fn last_change(&self, row: &Enrolled) -> Option<jiff::civil::DateTime> {
         let columns = self.moodle()?;

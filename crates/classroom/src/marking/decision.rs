@@ -198,7 +198,8 @@ impl Decision {
 
         let cause = if self.signature.edition == edition { "" } else { "after your update of the exercises, " };
         let earns_more = now.points > before.points.max(self.ruling.points()?);
-        earns_more.then(|| format!("{self}, but {cause}the same work now earns {}", now.points))
+        let besides = if self.basis.is_empty() { "" } else { ", not counting the marks that its answers were given" };
+        earns_more.then(|| format!("{self}, but {cause}the same work now earns {}{besides}", now.points))
     }
 
     /// Returns whether the decision is as it was made.

@@ -338,6 +338,25 @@ fn work_that_was_saved_on_time_stays_so_when_it_is_handed_in_again() {
 }
 
 #[test]
+fn the_teacher_is_told_how_to_take_back_an_extension() {
+    let course = moodle_course();
+    let plain = worksheet("ann", 21, "");
+    course.write(
+        "worksheet.csv",
+        plain.replace(" - 10 hours late", " - Extension granted until: 24 December 2020 10:00"),
+    );
+    course.hand_in("in/ann_97_assignsubmission_file/sheet.md", sheet("ann", "right"));
+    fs::write(course.path("worksheet.csv"), &plain).unwrap();
+    let file = fs::File::options().write(true).open(course.path("worksheet.csv")).unwrap();
+    file.set_modified(std::time::SystemTime::now()).unwrap();
+    assert!(course.receive("in").contains("to judge by the extension of ann. If you've removed that"));
+    assert_eq!(course.totals(), "1 0");
+
+    course.write("worksheet.csv", plain.replace(",-,", ",26 December 2020 10:00,"));
+    assert_eq!((course.receive("in"), course.totals()), (String::new(), "0.9 0".into()));
+}
+
+#[test]
 fn a_late_partner_is_not_taken_for_another_deadline() {
     let course = moodle_course();
     course.edit("assignment.toml", "keep =", "groups = [[\"ann\", \"ben\"]]\nkeep =");

@@ -126,8 +126,7 @@ impl<'s> History<'s> {
             return class.add_gradebook(newest);
         }
 
-        self.warnings
-            .push(format!("{} is older than {} in the gradebook, which takes precedence", book.file, newest.file));
+        self.warnings.push(why_superseded(&book, &newest, class));
         class.add_gradebook(book)?;
         class.gradebooks.pop();
         let times = class.times.clone();
@@ -171,6 +170,19 @@ impl<'s> History<'s> {
             moment(record.made.get(at).unwrap_or(&record.time))
         };
         self.records.iter().filter_map(time_in).min()
+    }
+}
+
+/// Returns the warning that `passed` counts as older than `newest`. Moodle doesn't date extensions, so a removed one looks the same.
+fn why_superseded(passed: &Gradebook, newest: &Gradebook, class: &Class) -> String {
+    let warning = format!("{} is older than {} in the gradebook, which takes precedence", passed.file, newest.file);
+    match passed.lacks_extension_in(newest, class.assignment.due.as_ref()) {
+        Some(row) if passed.made > newest.made => format!(
+            "{warning}, to judge by the extension of {}. If you've removed that in Moodle, save that student's grade there, and pass \
+             a new worksheet",
+            row.student.shown()
+        ),
+        _ => warning,
     }
 }
 
