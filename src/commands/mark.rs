@@ -221,12 +221,18 @@ fn totals(marker: &Marker, subject: &Subject) -> String {
 }
 
 fn publish(marker: &mut Marker, export: Option<&Path>, format: Format, content: &Content) -> Result<(), CliError> {
+    // Reports without these points would also make the next run list every student as changed.
+    let mut answers = marker.results.class.grades.iter().flat_map(|grade| &grade.exercises);
+    let awaits_replays = marker.results.matters().iter().any(|matter| matter.topic == Topic::NotReplayed);
+    if awaits_replays && answers.any(|answer| answer.trouble.as_deref() == Some(classroom::grade::NOT_RUN)) {
+        return Err(CliError::usage(
+            "some answers have no replay, as after `class update`; run `swarmlab grade` first",
+        ));
+    }
+
     let mut warnings = export.map(|file| marker.add_export(file, content)).transpose()?.unwrap_or_default();
     let (written, mut results) = marker.write_reports(false)?;
     warnings.append(&mut results.warnings);
-    if results.matters().iter().any(|matter| matter.topic == Topic::NotReplayed) {
-        warnings.push("some answers have no replay, as after `class update`. Run `swarmlab grade` first".into());
-    }
     warnings.iter().for_each(|warning| eprintln!("Warning: {warning}."));
     if written.published.is_empty() {
         return Err(CliError::usage("there is no export to compare with; pass one from Moodle, Canvas or Blackboard"));

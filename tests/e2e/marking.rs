@@ -101,7 +101,9 @@ fn a_check_that_the_teacher_tightens_is_no_question_about_each_student() {
     teacher.expect("grade in --trusted", 0, &["2 solved"]);
 
     teacher.write("hw/exercises/note/lab.toml", lab);
+    teacher.expect("mark publish", 2, &["you have edited the exercises"]);
     teacher.expect("class update", 0, &[]);
+    teacher.expect("mark publish", 2, &["run `swarmlab grade` first"]);
     teacher.expect("grade --trusted", 0, &["your update changed the checks of `note`", "2 sheets", "2 grades since"]);
 }
 

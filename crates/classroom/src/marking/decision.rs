@@ -133,14 +133,13 @@ pub(super) struct Level {
 }
 
 impl Level {
-    /// Returns the level that has these points, and with whose words the comment starts, whatever the case and punctuation.
+    /// Returns the level that has these points, unless the comment starts with other words. Case and punctuation don't matter.
     pub fn of(rubric: &Rubric, points: Points, comment: &str) -> Option<Self> {
         let levels = rubric.iter().enumerate().filter(|(_, level)| level.0 == points);
         let levels = levels.map(|(position, (_, words))| Self { position, comment: one_line(words) });
         let letters = |text: &str| text.to_lowercase().replace(|one: char| !one.is_alphanumeric(), "");
-        levels
-            .filter(|level| letters(comment).starts_with(&letters(&level.comment)))
-            .max_by_key(|level| level.comment.len())
+        let fits = |level: &Self| comment.is_empty() || letters(comment).starts_with(&letters(&level.comment));
+        levels.filter(fits).max_by_key(|level| level.comment.len())
     }
 
     /// Returns its points today. A level is known by its comment, or else by its position and the points that it `had`.
@@ -187,8 +186,13 @@ impl Decision {
     /// Says why its points may no longer be what its author meant, now that the same work scores `now`.
     pub(super) fn why_overtaken(&self, now: Score, rubric: &Rubric, edition: &str) -> Option<String> {
         if let Some(level) = &self.level {
-            let is_gone = level.points(rubric, self.ruling.points()?).is_none();
-            return is_gone.then(|| format!("{self} for “{}”, but the rubric no longer has that level", level.comment));
+            if level.points(rubric, self.ruling.points()?).is_none() {
+                return Some(format!("{self} for “{}”, but the rubric no longer has that level", level.comment));
+            }
+            // A rubric that reaches the maximum has been changed with it.
+            if self.instead_of?.most == now.most || rubric.iter().any(|(points, _)| *points == now.most) {
+                return None;
+            }
         }
 
         let before = self.instead_of?;

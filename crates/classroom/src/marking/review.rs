@@ -311,7 +311,7 @@ fn rubric_change(decision: &Decision, subject: &Subject, question: &ExerciseGrad
     let warning = if let Some(level) = &decision.level {
         let now = decision.points_by(rubric).filter(|now| *now != given)?;
         format!(
-            "the rubric of `{id}` now gives {now} instead of {given} for “{}”, and so do the marks of {STUDENTS}",
+            "{STUDENTS} got {given} for “{}” in `{id}`, and now get {now}, as every mark of that level follows the rubric",
             level.comment
         )
     } else {

@@ -1,6 +1,7 @@
 //! Turns what a teacher asks for into decisions.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use classroom::Points;
 use classroom::course::{Match, read_time};
@@ -10,6 +11,7 @@ use classroom::report::{Matter, Subject, Topic};
 use jiff::Timestamp;
 use lab::suggestion;
 use lab_runner::error::CliError;
+use lab_runner::paths::resolve;
 use serde::Deserialize;
 
 use super::Marker;
@@ -88,9 +90,16 @@ impl Marker {
         twins.map(|twin| Subject::File(evidence.arrivals[twin].id.clone())).collect()
     }
 
-    /// Replaces the name of a download with the ids of the files that first came with it.
+    /// Replaces a download with the ids of the files that first came with it. It's named by its path, or by the end of only its path.
     pub fn expand(&self, name: &str) -> Vec<String> {
-        let arrivals = self.evidence().arrivals.iter().filter(|arrival| arrival.source == name.trim_end_matches('/'));
+        let sources = BTreeSet::from_iter(self.evidence().arrivals.iter().map(|arrival| Path::new(&arrival.source)));
+        let is_at_path = |source: &&Path| resolve(&self.class.folder.join(source)) == resolve(Path::new(name));
+        let by_path = sources.get(Path::new(name)).copied().or_else(|| sources.iter().copied().find(is_at_path));
+        let by_end =
+            Vec::from_iter(sources.iter().copied().filter(|source| !name.is_empty() && source.ends_with(name)));
+        let source = by_path.or(by_end.first().copied().filter(|_| by_end.len() == 1));
+
+        let arrivals = self.evidence().arrivals.iter().filter(|arrival| Some(Path::new(&arrival.source)) == source);
         let ids: Vec<String> = arrivals.map(|arrival| arrival.id.clone()).collect();
         if ids.is_empty() || !matches!(self.find_file(name), Ok(None)) { vec![name.to_owned()] } else { ids }
     }

@@ -109,8 +109,9 @@ impl Marker {
             ..OpenGradebook::open(store, &class, author.unwrap_or_default())?
         };
 
-        let download = Download::recall(&mut class, &book.store, &book.log)?;
-        crate::freeze::select_tasks(&mut class, &download, content)?;
+        let mut download = Download::recall(&mut class, &book.store, &book.log)?;
+        let about_tasks = crate::freeze::select_tasks(&mut class, &download, content)?;
+        download.warnings.extend(about_tasks);
         let mut examined = Examined::read(&class, download, &std::env::temp_dir())?;
         examined.grade(&class, &Fresh::new(), &book.store)?;
         Ok(Self { versions, ..Self::new(class, examined, book, out.unwrap_or(&dir.join(REPORTS)))? })

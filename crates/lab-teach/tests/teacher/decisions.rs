@@ -114,16 +114,38 @@ fn a_mark_follows_its_level_of_the_rubric() {
     mark(&course, "cam/why", "1", "See me.");
     course.edit("assignment.toml", "points = 1, comment", "points = 2, comment");
     assert_eq!(course.totals(), "3 3 2 0 0");
-    assert!(
-        course.grade("in").warnings[0]
-            .ends_with("2 instead of 1 for “Half the story.”, and so do the marks of ann, ben")
-    );
+    assert!(course.grade("in").warnings[0].starts_with("ann, ben got 1 for “Half the story.” in `why`, and now get 2"));
     assert!(item(&course, "ben/why").history.last().unwrap().text.contains("(now 2, by the rubric)"));
 
     course.configure(&QUESTION.replace("Half the story.", "Incomplete."));
     assert_eq!(course.totals(), "2 2 2 0 0");
     course.configure(&QUESTION.replace("1, comment = \"Half the story.", "2, comment = \"Incomplete."));
     assert!(item(&course, "ann/why").why.unwrap().ends_with("the rubric no longer has that level"));
+}
+
+#[test]
+fn a_mark_without_a_comment_follows_its_level_and_a_new_maximum_needs_a_level() {
+    let course = course();
+    course.decide("cam/why", give("4"));
+    course.configure(&QUESTION.replacen('4', "5", 1));
+    assert!(item(&course, "cam/why").why.unwrap().ends_with("but the maximum is now 5"));
+    course.configure(&QUESTION.replace('4', "5"));
+    assert_eq!(course.totals(), "open open 6 0 0");
+}
+
+#[test]
+fn a_download_is_named_by_its_path_or_the_end_of_it() {
+    let course = Course::new();
+    for (folder, student) in [("one/a", "ann"), ("two/a", "ben"), ("two/b", "cam")] {
+        course.write(&format!("{folder}/{student}.md"), sheet(student, "right"));
+        course.receive(folder);
+    }
+
+    let marker = course.marker("teacher");
+    for name in ["b", "two/b/", &course.path("one/../two/b").display().to_string()] {
+        assert_eq!(marker.expand(name), [marker.find("cam.md").unwrap().to_string()], "{name}");
+    }
+    assert_eq!(marker.expand("a"), ["a"]);
 }
 
 #[test]
