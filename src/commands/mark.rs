@@ -185,6 +185,10 @@ fn execute(args: &Args) -> Result<(), CliError> {
         let end =
             if matches!(command, Command::Undo { .. }) { "undone".into() } else { format!("decision {}", decision.id) };
         say!("{}: {decision} ({end}).{}", decision.subject, totals(&marker, &decision.subject));
+        if !matches!(command, Command::Undo { .. }) {
+            marker.remarks_on(&decision.subject).iter().for_each(|remark| say!("{remark}"));
+        }
+
         let attempts = marked.zip(marker.attempt_for(&decision.subject)).filter(|(marked, now)| marked != now);
         if let Some((marked, now)) = attempts.filter(|_| !matches!(command, Command::Undo { .. })) {
             say!(

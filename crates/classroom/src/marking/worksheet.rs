@@ -109,7 +109,10 @@ impl Finding {
         }
 
         let is_extended = assignment.exceptions.extension_of(&grade.student.id).is_some();
-        let was_due_earlier = !is_extended && state.due.is_some_and(|own| due.at.duration_since(own) >= DATE_PRECISION);
+        // Without a column of due dates, the deadline was before any submission that Moodle calls late.
+        let latest_due = state.due.or(state.submitted);
+        let was_due_earlier =
+            !is_extended && latest_due.is_some_and(|own| due.at.duration_since(own) >= DATE_PRECISION);
         let disagrees = if state.is_late? { was_due_earlier } else { loses_points };
         disagrees.then_some(Self::OtherDeadline)
     }

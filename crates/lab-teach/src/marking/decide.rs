@@ -145,6 +145,25 @@ impl Marker {
         Some(&evidence.arrivals.get(evidence.intake.origins[index].file)?.id)
     }
 
+    /// Returns what the author of a decision about `subject` may not expect, as after a mistyped date or a trial.
+    pub fn remarks_on(&self, subject: &Subject) -> Vec<String> {
+        let remark = |grade: &Grade| {
+            let id = &grade.student.id;
+            match subject {
+                Subject::Answer(student, _) if student == id && grade.attempt == 0 => {
+                    Some(format!("The gradebook has no work of {id} that counts."))
+                }
+                Subject::Time(file) if self.graded_file(grade) == Some(file) => Some(match &grade.late {
+                    Some(late) if late.closed => format!("That is after submissions had closed for {id}."),
+                    Some(late) => format!("That is {} late, which costs {id} {}%.", late.shown(), late.percent),
+                    None => format!("That is on time for {id}."),
+                }),
+                _ => None,
+            }
+        };
+        self.results.class.grades.iter().filter_map(remark).collect()
+    }
+
     /// Returns the id of a decision that excuses a student.
     pub fn excuse_of(&self, student: &str) -> Option<&str> {
         let log = &self.book.log;

@@ -357,6 +357,29 @@ fn the_teacher_is_told_how_to_take_back_an_extension() {
 }
 
 #[test]
+fn work_that_moodle_calls_late_shows_a_mistyped_deadline() {
+    let course = moodle_course();
+    course.edit("assignment.toml", "12-20", "12-30");
+    from_moodle(&course, "ann", "right", 21, "");
+    assert_eq!(course.marker("teacher").queue()[0].why, "Moodle and assignment.toml disagree about the deadline");
+}
+
+#[test]
+fn the_teacher_is_told_what_a_date_costs_and_that_a_marked_answer_is_missing() {
+    let course = moodle_course();
+    course.hand_in("in/ann.md", sheet("ann", "right"));
+    for (item, action, expected) in [
+        ("ann", Action::Date("2020-12-21 10:00".into()), "late, which costs ann 10%."),
+        ("ann", Action::Date("2020-06-12 10:00".into()), "That is on time for ann."),
+        ("ben/restart-never", give("1"), "The gradebook has no work of ben that counts."),
+    ] {
+        let subject = course.marker("teacher").decide(&[item.into()], &action, "").unwrap().remove(0).subject;
+        let remarks = course.marker("teacher").remarks_on(&subject).concat();
+        assert!(remarks.ends_with(expected), "{remarks}");
+    }
+}
+
+#[test]
 fn a_late_partner_is_not_taken_for_another_deadline() {
     let course = moodle_course();
     course.edit("assignment.toml", "keep =", "groups = [[\"ann\", \"ben\"]]\nkeep =");

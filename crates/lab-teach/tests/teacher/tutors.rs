@@ -17,6 +17,7 @@ const SHEETS: [usize; 5] = [0, 0, 1, 2, 3];
 enum Ruling {
     /// The rubric's second level, for a sheet.
     Level(usize),
+    /// Points with the tutor's own comment, which follow no level.
     Points(usize, u32),
     /// An excuse for a student.
     Excuse(usize),
@@ -100,8 +101,8 @@ impl Week {
         let mut marker = tutor.course.marker(&format!("tutor {at}"));
         let answer = [format!("{}/why", STUDENTS[student])];
         let decisions = match ruling {
-            Ruling::Level(_) => marker.decide(&answer, &give(&self.level.to_string()), "Half the story."),
-            Ruling::Points(_, points) => marker.decide(&answer, &give(&points.to_string()), ""),
+            Ruling::Level(_) => marker.decide(&answer, &give(&self.level.to_string()), ["Half the story.", ""][at]),
+            Ruling::Points(_, points) => marker.decide(&answer, &give(&points.to_string()), "See me."),
             Ruling::Excuse(_) => marker.decide(&[STUDENTS[student].into()], &Action::Excuse, ""),
             Ruling::Undo(undone) => marker.undo(&self.decided[undone].id).map(|one| vec![one]),
         };
