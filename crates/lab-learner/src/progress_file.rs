@@ -24,6 +24,9 @@ use student::Student;
 
 pub mod student;
 
+/// The ID of the lab in which a learner works on an incident.
+pub const INCIDENT_LAB: &str = "open-incident";
+
 /// The current version of the file format.
 const FORMAT_VERSION: u32 = 1;
 /// The lock file used by [`ProgressFile::lock_lab`].
@@ -159,7 +162,7 @@ pub fn split_exercise_lab(id: &str) -> Option<(&str, &str)> {
 
 /// Returns what a sentence calls a lab.
 pub fn lab_in_words(id: &str) -> &str {
-    if id == crate::incident::LAB { "the incident" } else { lab_name(id) }
+    if id == INCIDENT_LAB { "the incident" } else { lab_name(id) }
 }
 
 /// Returns the name of a lab that `swarmlab start` takes.

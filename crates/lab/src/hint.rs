@@ -38,7 +38,7 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     let look = match &check.look {
         Some(with_prompt) if with_prompt.contains("$ ") => Some(with_prompt.clone()),
         Some(command) => Some(format!("{}$ {command}", check.node)),
-        None => inspect_command(check, result),
+        None => inspect_command(check, &result.seen),
     };
 
     let error_prefix = if result.status == Status::Error { "could not be checked: " } else { "" };

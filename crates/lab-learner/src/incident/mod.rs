@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use versioned_file::FileFormat;
 
 use crate::progress_file;
+pub use crate::progress_file::INCIDENT_LAB as LAB;
 pub use crate::progress_file::student::now;
 use lab_cluster::engine::Cluster;
 use lab_runner::content::Content;
@@ -22,8 +23,6 @@ use lab_runner::incidents::Counts;
 use lab_runner::report::count;
 pub use record::Record;
 
-/// The ID of the lab in which a learner works on an incident.
-pub const LAB: &str = "open-incident";
 /// The directory, in the state directory, whose only entry is named by the incident's code.
 const DIRECTORY: &str = "incident";
 /// The ID of the lab that has the set-up.

@@ -1,6 +1,6 @@
 //! How each kind of check is described to a learner.
 
-use crate::{Check, CheckResult, HttpPart, LAB_NODE, Location, Object, Probe, humanize};
+use crate::{Check, HttpPart, LAB_NODE, Location, Object, Probe, humanize};
 
 /// Describes what a check without conditions expects.
 pub(crate) fn expected_by_default(probe: Probe<'_>) -> String {
@@ -59,10 +59,10 @@ pub(crate) fn describe_request(check: &Check) -> String {
     }
 }
 
-/// Returns a command that shows the learner the state that the check reads.
-pub(crate) fn inspect_command(check: &Check, result: &CheckResult) -> Option<String> {
+/// Returns a command that shows the learner the state that the check reads, and in which it has `seen` this.
+pub(crate) fn inspect_command(check: &Check, seen: &str) -> Option<String> {
     let command = match check.probe() {
-        Probe::Object(object) => object_inspect_command(object, result),
+        Probe::Object(object) => object_inspect_command(object, seen),
         Probe::Api { path, .. } => api_inspect_command(path)?,
         Probe::Command { run, .. } => run.to_owned(),
         Probe::Http { from: Location::Node, url, .. } if check.node == LAB_NODE => format!("curl {url}"),
@@ -77,8 +77,8 @@ pub(crate) fn inspect_command(check: &Check, result: &CheckResult) -> Option<Str
 
 /// Returns a command with which the learner can inspect the object's first incorrect property. If the object doesn't
 /// exist, the command lists all objects of that kind instead.
-fn object_inspect_command(object: Object<'_>, result: &CheckResult) -> String {
-    let label = result.seen.split_once(": ").map(|(label, _)| label);
+fn object_inspect_command(object: Object<'_>, seen: &str) -> String {
+    let label = seen.split_once(": ").map(|(label, _)| label);
     let mismatched = object.kind.properties().iter().find(|property| Some(property.label) == label);
     match mismatched {
         Some(property) => object.inspect_command(property),
