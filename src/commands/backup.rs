@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use super::fault::Target;
-use lab_cluster::host_command::BackupAction;
+use lab_cluster::host_command::{BackupAction, HostCommand};
 
 /// Arguments of `swarmlab backup`.
 #[derive(Debug, clap::Args)]
@@ -17,5 +17,5 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    args.target.act("backup", |cluster| args.action.run(cluster))
+    args.target.act(&HostCommand::Backup(args.action.clone()), |cluster| args.action.run(cluster))
 }

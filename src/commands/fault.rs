@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
 use lab_cluster::engine::{Cluster, EngineError};
-use lab_cluster::host_command::{self, FaultAction, Format};
+use lab_cluster::host_command::{self, FaultAction, Format, HostCommand};
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
 use lab_learner::active_lab::{ActiveLab, open_cluster, playground};
 use lab_learner::{journal, own_files};
@@ -23,7 +23,7 @@ pub struct Args {
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
     let active = || ActiveLab::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
-    args.target.act("fault", |cluster| match args.action {
+    args.target.act(&HostCommand::Fault(args.action.clone()), |cluster| match args.action {
         FaultAction::Ls { format } if active().is_some_and(|active| active.hides_what_is_broken()) => {
             Ok(match format {
                 Format::Json => format!(
@@ -61,14 +61,18 @@ impl Target {
 
     /// Runs `action` on the cluster and prints its output. For the open lab, also records the command in the learner's
     /// progress.
-    pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
+    pub fn act(
+        &self,
+        command: &HostCommand,
+        action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>,
+    ) -> ExitCode {
         self.try_act(command, action).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
     }
 
-    /// Runs `action` and prints its output. In the open lab, also records it as a use of `swarmlab COMMAND`.
+    /// Runs `action` and prints its output. In the open lab, also records it as a use of `command`.
     fn try_act(
         &self,
-        command: &str,
+        command: &HostCommand,
         action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>,
     ) -> Result<(), CliError> {
         let cluster = self.open()?;
@@ -83,14 +87,16 @@ impl Target {
         let began = journal::now();
         say!("{}", action(&*cluster)?.trim_end());
 
-        let words = action_words(std::env::args(), command);
-        if words.split(' ').next() != Some("ls") {
-            record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
+        if !matches!(command, HostCommand::Fault(FaultAction::Ls { .. })) {
+            let name = if matches!(command, HostCommand::Backup(_)) { "backup" } else { "fault" };
+            let words = action_words(std::env::args(), name);
+            record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {name} {words}")));
         }
 
         let mut active = ActiveLab::open(self.labs.path())?;
         own_files::announce(&own_files::return_late(&*cluster, &active.disks)?);
-        active.report(lab::ProgressEvent::Fault(&words))
+        let step = active.progress().step_of_fault(&active.lab, |wanted| command.compare(wanted)).cloned();
+        step.map_or(Ok(()), |step| active.report(lab::ProgressEvent::Injected(&step)))
     }
 }
 

@@ -5,10 +5,12 @@
 //! be untrusted.
 
 use std::fmt::Write as _;
+use std::mem::discriminant;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand, DisplayVersion};
 use clap::{Parser, Subcommand};
+use lab::FaultMatch;
 
 use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, FaultState, Port, riddle};
 use crate::host_http;
@@ -307,8 +309,7 @@ pub fn parse(line: &str) -> Result<HostCommand, ParseError> {
 
 /// Returns the faults that a step injects or heals.
 pub fn faults_of(step: &lab::Step) -> impl Iterator<Item = FaultAction> {
-    let lines = step.commands.iter().filter(|command| command.node == lab::LAB_NODE);
-    lines.filter_map(|command| match parse(&command.line) {
+    step.fault_commands().filter_map(|command| match parse(&command.line) {
         Ok(HostCommand::Fault(action)) => Some(action),
         _ => None,
     })
@@ -333,6 +334,20 @@ impl HostCommand {
             riddle.seed = seed;
         }
         self
+    }
+
+    /// Returns how closely it resembles a step's command.
+    pub fn compare(&self, command: &lab::Command) -> FaultMatch {
+        match (self, &parse(&command.line)) {
+            (_, Ok(wanted)) if wanted == self => FaultMatch::Exact,
+            (Self::Fault(done), Ok(Self::Fault(wanted))) if discriminant(done) == discriminant(wanted) => {
+                FaultMatch::SameKind
+            }
+            (Self::Backup(done), Ok(Self::Backup(wanted))) if discriminant(done) == discriminant(wanted) => {
+                FaultMatch::SameKind
+            }
+            _ => FaultMatch::Different,
+        }
     }
 
     /// Returns the nodes that the command names.
@@ -627,6 +642,26 @@ mod tests {
         ] {
             let text = parse(line).unwrap_err().to_string();
             assert!(text.contains(expected_fragment) && !text.contains('\n'), "{line}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_fault_matches_a_steps_command_however_it_is_spelled() {
+        let wanted = lab::Command {
+            node: lab::LAB_NODE.to_owned(),
+            line: "swarmlab fault block worker1 --port 7946,4789/udp".to_owned(),
+            source_line: 1,
+            exit: 0,
+            save: None,
+            recording: None,
+        };
+        for (typed, expected) in [
+            ("swarmlab fault block --port=7946 --port 4789/udp worker1", FaultMatch::Exact),
+            ("swarmlab fault block worker2 --port 7946", FaultMatch::SameKind),
+            ("swarmlab fault kill worker1", FaultMatch::Different),
+            ("swarmlab backup take worker1", FaultMatch::Different),
+        ] {
+            assert_eq!(parse(typed).unwrap().compare(&wanted), expected, "{typed}");
         }
     }
 }

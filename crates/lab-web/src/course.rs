@@ -116,7 +116,7 @@ impl Course {
 fn forget_reopened_steps(app: &AppState, lab: &Lab, before: &ProgressFile, now: &ProgressFile) {
     for step in &lab.steps {
         let [was_open, is_open] = [before, now].map(|file| file.step(&lab.id, &step.id).is_pending());
-        if was_open && !is_open && (step.is_observable() || step.faults().next().is_some()) {
+        if was_open && !is_open && (step.is_observable() || step.has_faults()) {
             // Its checks have passed since.
             crate::latest::Latest::default().publish(app, &lab.id, &step.id);
         } else if is_open && !was_open {

@@ -5,7 +5,10 @@
 
 use crate::object_kind::ObjectKind;
 use crate::table::Sink;
-use crate::{Check, CheckKind, Command, Object, Pointer, Probe, Step, StepKind, Tracker};
+use crate::{
+    Check, CheckKind, Command, FaultMatch, Lab, Object, Pointer, Probe, Progress, ProgressEvent, Step, StepKind,
+    Tracker,
+};
 
 /// An object is stored as this prefix, followed by `KIND/NAME`.
 const OBJECT_PREFIX: &str = "/swarmlab/";
@@ -52,7 +55,30 @@ impl<'c> Object<'c> {
     }
 }
 
+impl Progress {
+    /// Applies a [`ProgressEvent::Fault`].
+    pub(crate) fn apply_fault_arguments(&mut self, lab: &Lab, arguments: &str) {
+        let compare = |command: &Command| match fault_arguments(command) {
+            Some(wanted) if wanted == arguments => FaultMatch::Exact,
+            Some(wanted) if wanted.split(' ').next() == arguments.split(' ').next() => FaultMatch::SameKind,
+            _ => FaultMatch::Different,
+        };
+        if let Some(step) = self.step_of_fault(lab, compare) {
+            self.apply(lab, ProgressEvent::Injected(step));
+        }
+    }
+}
+
+fn fault_arguments(command: &Command) -> Option<&str> {
+    Some(command.line.strip_prefix("swarmlab ")?.trim().split_once(' ')?.1.trim())
+}
+
 impl Step {
+    /// Returns the arguments of the step's [fault commands](Self::fault_commands), such as `kill worker1`.
+    pub fn faults(&self) -> impl Iterator<Item = &str> {
+        self.fault_commands().filter_map(fault_arguments)
+    }
+
     /// The former name of [`Step::commands_to_run`].
     #[deprecated(since = "0.2.0", note = "renamed to `commands_to_run`")]
     pub fn way(&self) -> &[Command] {

@@ -83,7 +83,7 @@ pub use observation::{Observation, Ran, Reply};
 pub use predicate::Predicate;
 pub use prediction::Prediction;
 pub use probe::Probe;
-pub use progress::{Progress, ProgressEvent, StepProgress, StepState};
+pub use progress::{FaultMatch, Progress, ProgressEvent, StepProgress, StepState};
 pub use requirement::{Capabilities, Unmet};
 pub use rewrite::{NewOutput, rewrite};
 pub use seal::sealed_script;

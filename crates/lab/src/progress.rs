@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Check, Evidence, Known, Lab, Step, StepKind, Tracker, Typed, Unmet};
+use crate::{Check, Command, Evidence, Known, Lab, Step, StepKind, Tracker, Typed, Unmet};
 
 /// The learner's progress on a step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -101,7 +101,7 @@ pub enum ProgressEvent<'a> {
     },
     /// The learner moved on to the next step.
     MovedPast(&'a Step),
-    /// The learner ran `swarmlab fault` or `swarmlab backup` with these arguments, as in [`Step::faults`].
+    /// Like [`Injected`](Self::Injected), for the step that has a fault with these arguments, such as `kill worker1`.
     Fault(&'a str),
     /// The starting state of an exercise was observed.
     Started(&'a Step),
@@ -131,6 +131,19 @@ pub enum ProgressEvent<'a> {
     Rebuilt,
     /// The learner opened an exercise's solution.
     SolutionOpened(&'a Step),
+    /// The learner injected a fault of this step, which [`Progress::step_of_fault`] finds. Only its first fault counts.
+    Injected(&'a Step),
+}
+
+/// How closely an injected fault resembles one that a step calls for. A closer match is greater.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FaultMatch {
+    /// It's another kind of fault.
+    Different,
+    /// It's the same kind, such as a power cut, with other arguments.
+    SameKind,
+    /// It's the same fault.
+    Exact,
 }
 
 impl<'a> ProgressEvent<'a> {
@@ -148,6 +161,7 @@ impl<'a> ProgressEvent<'a> {
             | Self::Typed(step, _)
             | Self::Solved(step)
             | Self::SolutionOpened(step)
+            | Self::Injected(step)
             | Self::Replayed(step)
             | Self::Reset(step) => Some(step),
             Self::Fault(_) | Self::Prepared(_) | Self::Announced | Self::Rebuilt => None,
@@ -229,10 +243,22 @@ impl Progress {
         evidence.started |= recorded.begun;
         // Count a demo as typed if it consists only of fault commands and its fault was injected. Those commands run on
         // the learner's own machine, so they never appear in the nodes' shell histories.
-        if recorded.struck && step.faults().count() == step.commands.len() {
+        if recorded.struck && step.fault_commands().count() == step.commands.len() {
             evidence.typed = Typed::Exact;
         }
         evidence.credits(step)
+    }
+
+    /// Returns the next step that calls for a fault that the learner has injected. `compare` matches that fault against one of
+    /// [`Step::fault_commands`]. A step's first fault needs only the same kind; a further one must match exactly.
+    pub fn step_of_fault<'l>(&self, lab: &'l Lab, compare: impl Fn(&Command) -> FaultMatch) -> Option<&'l Step> {
+        self.required(self.remaining_steps(lab)).find(|step| {
+            let closest = step.fault_commands().map(&compare).max();
+            if self.step(step).struck {
+                return step.fault_commands().count() > 1 && closest == Some(FaultMatch::Exact);
+            }
+            closest >= Some(FaultMatch::SameKind)
+        })
     }
 
     /// Applies an event about a step of `lab`.
@@ -261,7 +287,8 @@ impl Progress {
             }
             ProgressEvent::MovedPast(step) => self.finish(lab, step, StepState::PassedBy),
 
-            ProgressEvent::Fault(action) => self.fault(lab, action),
+            ProgressEvent::Fault(arguments) => self.apply_fault_arguments(lab, arguments),
+            ProgressEvent::Injected(step) => self.injected(lab, step),
             ProgressEvent::Started(step) => self.step_mut(step).begun = true,
             ProgressEvent::Failing(step) => self.failing(lab, step),
             ProgressEvent::CheckFailed(step) => {
@@ -363,11 +390,7 @@ impl Progress {
         }
     }
 
-    /// Records that the learner injected a fault, and attributes it to the next step that calls for that kind of fault.
-    /// A step with several faults is only recorded once, for its first fault.
-    fn fault(&mut self, lab: &Lab, action: &str) {
-        let owner = self.required(self.remaining_steps(lab)).find(|step| self.calls_for(step, action));
-        let Some(step) = owner else { return };
+    fn injected(&mut self, lab: &Lab, step: &Step) {
         if self.step(step).struck {
             return;
         }
@@ -385,20 +408,10 @@ impl Progress {
         }
     }
 
-    /// Returns whether a fault belongs to `step`. The first needs only the same verb; a further one must match exactly.
-    fn calls_for(&self, step: &Step, action: &str) -> bool {
-        if self.step(step).struck {
-            return step.faults().count() > 1 && step.faults().any(|fault| fault == action);
-        }
-
-        let verb = action.split(' ').next();
-        step.faults().any(|fault| fault.split(' ').next() == verb)
-    }
-
     fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
         // Mark the unfinished demos before this step as `PassedBy`, but only if none of them changes the cluster.
         let before = self.demos_before(lab, step);
-        if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
+        if before.iter().all(|demo| !demo.is_observable() && !demo.has_faults()) {
             self.skip_demos(before);
         }
 

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Check, LAB_NODE, Lab, Step, StepKind};
+use crate::{Check, Command, LAB_NODE, Lab, Step, StepKind};
 
 /// The number of upcoming demos to watch. Watching further ahead is unreliable: a check such as "five tasks are
 /// running" may pass long before the learner reaches its step.
@@ -36,11 +36,14 @@ impl Step {
         !observable_checks(self).is_empty()
     }
 
-    /// Returns the arguments of the step's `swarmlab fault` and `swarmlab backup` commands, such as `kill worker1`.
-    pub fn faults(&self) -> impl Iterator<Item = &str> {
-        let host_commands = self.commands.iter().filter(|command| command.node == LAB_NODE);
-        host_commands
-            .filter_map(|command| Some(command.line.strip_prefix("swarmlab ")?.trim().split_once(' ')?.1.trim()))
+    /// Returns the step's `swarmlab fault` and `swarmlab backup` commands.
+    pub fn fault_commands(&self) -> impl Iterator<Item = &Command> {
+        self.commands.iter().filter(|command| command.node == LAB_NODE && command.line.starts_with("swarmlab "))
+    }
+
+    /// Returns whether the step has any [fault commands](Self::fault_commands).
+    pub fn has_faults(&self) -> bool {
+        self.fault_commands().next().is_some()
     }
 }
 
@@ -62,7 +65,7 @@ impl Tracker {
             }
 
             // Don't look past a step whose fault the learner has yet to inject.
-            let awaits_fault = step.faults().next().is_some() && !known(&step.id).struck;
+            let awaits_fault = step.has_faults() && !known(&step.id).struck;
             if awaits_fault || watched.len() == LOOKAHEAD {
                 break;
             }

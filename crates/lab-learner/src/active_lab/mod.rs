@@ -408,8 +408,7 @@ impl ActiveLab {
     /// Returns the nodes that are down. Returns no nodes if the step or one of its prerequisites injects faults,
     /// because outages are then expected.
     pub fn unexpected_down_nodes(&self, cluster: &dyn Cluster, step: &Step) -> Vec<DownNode> {
-        let injects_faults = |step: &Step| step.faults().next().is_some();
-        if injects_faults(step) || self.builds_on(step).into_iter().any(injects_faults) {
+        if step.has_faults() || self.builds_on(step).into_iter().any(Step::has_faults) {
             return Vec::new();
         }
         cluster.broken().unwrap_or_default().nodes

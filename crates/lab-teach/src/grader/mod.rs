@@ -440,7 +440,7 @@ impl Replays<'_> {
 /// inject faults take longest.
 fn weight(exercise: &Exercise) -> usize {
     let before = exercise.before();
-    before.iter().map(|step| 1 + 10 * step.faults().count()).sum()
+    before.iter().map(|step| 1 + 10 * step.fault_commands().count()).sum()
 }
 
 /// Caches the hash of each lab, so that it's computed only once.

@@ -164,9 +164,9 @@ fn evaluate(app: &AppState, mut active: ActiveLab, step: &Step, address: &Comman
     }
 
     // A fault may take longer to show than a check waits. With this record, the watcher credits the step later.
-    if let Some(fault) = step.faults().next().filter(|_| !active.progress().step(step).struck) {
+    if step.has_faults() && !active.progress().step(step).struck {
         active.report(ProgressEvent::Selected(step))?;
-        active.report(ProgressEvent::Fault(fault))?;
+        active.report(ProgressEvent::Injected(step))?;
     }
 
     let judged = active.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {});
