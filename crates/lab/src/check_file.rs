@@ -7,7 +7,7 @@ use crate::model::{Check, CheckKind, ENGINES, Eventually, FEATURES, HttpPart, Lo
 use crate::object::Object;
 use crate::object_kind::ObjectKind;
 use crate::table::{Sink, Table};
-use crate::{Predicate, limits, readonly};
+use crate::{Predicate, Probe, limits, readonly};
 
 /// The keys common to all kinds of check.
 pub const CHECK_KEYS: &[&str] = &[
@@ -204,7 +204,7 @@ fn object(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Optio
             return None;
         }
     }
-    Some(Object { kind, name: &name }.to_check_kind())
+    Some(Probe::Object(Object { kind, name: &name }).stored())
 }
 
 /// Reads `{ timeout, interval, stable_for }`.
@@ -249,7 +249,8 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
 
     let filter = filter(table, sink);
     let status = table.number("status", 100..=599, sink).unwrap_or(200);
-    Some(CheckKind::Api { path: encode_query(&path), status, select: pointer(table, "select", sink)?, filter })
+    let select = pointer(table, "select", sink)?;
+    Some(Probe::Api { path: &encode_query(&path), status, select: &select, filter: &filter }.stored())
 }
 
 /// Reads `where`, which has a predicate for each pointer.
@@ -293,15 +294,16 @@ fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
         Some("any") => None,
         _ => Some(table.number("exit", 0..=255, sink).unwrap_or(0)),
     };
-    Some(CheckKind::Command {
-        run,
+    let probe = Probe::Command {
+        run: &run,
         exit,
         stream: table.choice("stream", &streams, sink).unwrap_or(Stream::Stdout),
         parse: table.choice("parse", &parses, sink).unwrap_or(Parse::Text),
-        select: pointer(table, "select", sink)?,
+        select: &pointer(table, "select", sink)?,
         timeout: table.duration("timeout", limits::TIMEOUT, sink).unwrap_or(Duration::from_secs(10)),
         times: times(table, "times", sink),
-    })
+    };
+    Some(probe.stored())
 }
 
 fn http(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
@@ -317,7 +319,7 @@ fn http(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let requests = times(table, "requests", sink);
     let part = table.choice("part", &parts, sink).unwrap_or(HttpPart::Body);
     let from = location(table, sink)?;
-    Some(CheckKind::Http { from, url, requests, part, select: pointer(table, "select", sink)? })
+    Some(Probe::Http { from: &from, url: &url, requests, part, select: &pointer(table, "select", sink)? }.stored())
 }
 
 fn times(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> u32 {
@@ -368,7 +370,7 @@ fn dns(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     }
 
     let Location::Container(container) = location else { return None };
-    Some(CheckKind::Dns { container, name, record })
+    Some(Probe::Dns { container: &container, name: &name, record }.stored())
 }
 
 fn file(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
@@ -380,5 +382,5 @@ fn file(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     }
 
     let source = location(table, sink)?;
-    Some(CheckKind::File { source, path })
+    Some(Probe::File { source: &source, path: &path }.stored())
 }

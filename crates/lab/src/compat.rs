@@ -47,11 +47,30 @@ impl<'c> Object<'c> {
         let (_, kind) = ObjectKind::ALL.into_iter().find(|(known, _)| *known == kind)?;
         Some(Self { kind, name })
     }
+}
 
-    /// Returns the form in which a [`Check`] stores this object.
-    pub(crate) fn to_check_kind(self) -> CheckKind {
-        let path = format!("{OBJECT_PREFIX}{}/{}", self.kind.name(), self.name);
-        CheckKind::Api { path, status: 200, select: Pointer::default(), filter: Vec::new() }
+impl Probe<'_> {
+    /// Returns the form in which a [`Check`] stores the probe. [`Check::probe`] reverses this.
+    pub(crate) fn stored(self) -> CheckKind {
+        match self {
+            Self::Object(object) => {
+                let path = format!("{OBJECT_PREFIX}{}/{}", object.kind.name(), object.name);
+                CheckKind::Api { path, status: 200, select: Pointer::default(), filter: Vec::new() }
+            }
+            Self::Api { path, status, select, filter } => {
+                CheckKind::Api { path: path.to_owned(), status, select: select.clone(), filter: filter.to_vec() }
+            }
+            Self::Command { run, exit, stream, parse, select, timeout, times } => {
+                CheckKind::Command { run: run.to_owned(), exit, stream, parse, select: select.clone(), timeout, times }
+            }
+            Self::Http { from, url, requests, part, select } => {
+                CheckKind::Http { from: from.clone(), url: url.to_owned(), requests, part, select: select.clone() }
+            }
+            Self::File { source, path } => CheckKind::File { source: source.clone(), path: path.to_owned() },
+            Self::Dns { container, name, record } => {
+                CheckKind::Dns { container: container.to_owned(), name: name.to_owned(), record }
+            }
+        }
     }
 }
 
