@@ -23,8 +23,7 @@ machine() {
     install -m 755 "$cache/tools-${tools##*/}"/bin/{actionlint,docker,cargo-deny,shellcheck} "$tools"
   fi
   rustup target add wasm32-unknown-unknown i686-unknown-linux-musl x86_64-apple-darwin x86_64-pc-windows-gnu >/dev/null 2>&1 || true
-  # The pages' tests need axe-core.
-  npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
+  install_npm_packages
   id "$user" >/dev/null 2>&1 || useradd -m "$user"
   # Installing Docker may have started it.
   hide_docker
@@ -42,6 +41,9 @@ install_programs() {
   apt-get update -qq
   DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null
 }
+
+# The pages' tests need axe-core.
+install_npm_packages() { npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts; }
 
 # Installs Debian packages as the scripts in packaging/ do, so that those find nothing left to install.
 preinstall() { bash -ec '. packaging/common.sh; install_packages "$@"' -- "$@"; }

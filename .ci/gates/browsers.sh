@@ -21,7 +21,7 @@ without_browser=(console::pages_receive_updates serve::a_command_that_may_fail s
 workbench_in_browsers() { in_browser "$1" serve:: console:: workbench:: picture::the_picture_works reading:: tablets::; }
 
 prepare_workbench_in_browsers() {
-  npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
+  install_npm_packages
   install_browsers
   build_tests
 }
