@@ -8,7 +8,7 @@
 //!
 //! - Assignment: `orchestration-1`
 //! - Edition: `3fa21c99`
-//! - Release: `0.4.0`
+//! - Release: `0.5.0`
 //! - Variant: `ada`
 //! - Student: `ada`
 //!
