@@ -62,6 +62,7 @@ fn fill_in(command: &str) -> String {
     let completion = COMPLETIONS.iter().find(|(bare, _)| *bare == command).map_or("", |(_, rest)| rest);
     let line = format!("{command} {completion}")
         .replace("NAME:TAG", WEB)
+        .replace("DIGEST", &format!("$(docker image inspect --format '{{{{.Id}}}}' {WEB})"))
         .replace("NAME", "shop")
         .replace("SERVICE", "shop")
         .replace("CONTAINER", "own")
