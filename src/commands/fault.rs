@@ -95,8 +95,7 @@ impl Target {
 
         let mut active = ActiveLab::open(self.labs.path())?;
         own_files::announce(&own_files::return_late(&*cluster, &active.disks)?);
-        let step = active.progress().step_of_fault(&active.lab, |wanted| command.compare(wanted)).cloned();
-        step.map_or(Ok(()), |step| active.report(lab::ProgressEvent::Injected(&step)))
+        active.report_fault(command)
     }
 }
 

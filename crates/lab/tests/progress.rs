@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use lab::ProgressEvent as Event;
-use lab::{Completion, Evidence, Lab, Progress, Step, StepKind, StepState, Typed};
+use lab::{Completion, Evidence, FaultMatch, Lab, Progress, Step, StepKind, StepState, Typed};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
@@ -129,6 +129,24 @@ fn a_fault_belongs_to_one_step_and_finishes_it_only_if_there_is_nothing_to_check
     assert_eq!((progress.step(step("slow")).state, current(&lab, &progress)), (StepState::Open, "slow"));
     progress.apply(&lab, Event::Passed(step("slow"), Evidence::default()));
     assert_eq!(progress.step(step("slow")).state, StepState::Done);
+}
+
+#[test]
+fn a_steps_first_fault_needs_only_the_kind_but_a_further_one_has_to_be_exact() {
+    let lab = lab();
+    let owner = |progress: &Progress, exact: &str| {
+        let compare = |command: &lab::Command| match &command.line {
+            line if line.ends_with(exact) => FaultMatch::Exact,
+            line if line.contains(" kill ") => FaultMatch::SameKind,
+            _ => FaultMatch::Different,
+        };
+        progress.step_of_fault(&lab, compare).map(|step| step.id.as_str())
+    };
+    assert_eq!(owner(&Progress::default(), "kill worker9"), Some("cut"));
+
+    let struck = after(&lab, &[Event::Injected(lab.step("cut").unwrap())]);
+    assert_eq!(owner(&struck, "kill manager1"), Some("cut"));
+    assert_eq!(owner(&struck, "kill worker9"), Some("dark"));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use lab::{Evidence, ProgressEvent, Step, StepKind, StepState};
 use super::ActiveLab;
 use super::typed::Histories;
 use lab_cluster::engine::Cluster;
+use lab_cluster::host_command::HostCommand;
 use lab_runner::error::CliError;
 use lab_runner::states::Stage;
 
@@ -100,6 +101,18 @@ impl ActiveLab {
         self.edit(|progress_file, _| {
             for event in events {
                 progress_file.apply(&lab, event);
+            }
+        })
+    }
+
+    /// Credits a `fault` or `backup` command to the step that calls for it, if there is one.
+    pub fn report_fault(&mut self, command: &HostCommand) -> Result<(), CliError> {
+        let lab = self.lab.clone();
+        // Choose the step under the file's lock, because the watcher may finish one at any moment.
+        self.edit(|progress_file, _| {
+            let step = progress_file.progress(&lab).step_of_fault(&lab, |wanted| command.compare(wanted));
+            if let Some(step) = step {
+                progress_file.apply(&lab, ProgressEvent::Injected(step));
             }
         })
     }
