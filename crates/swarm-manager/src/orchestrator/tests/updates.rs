@@ -209,6 +209,27 @@ fn a_new_constraint_moves_only_tasks_whose_nodes_do_not_meet_it() {
     assert_eq!(world.show("web"), ["1 n1 v1 running/running", "2 n2 v1 shutdown/shutdown", "2 n1 v1 running/running"]);
 }
 
+/// Docker keeps the task, which then never gets the port.
+#[test]
+fn a_new_port_replaces_a_task_that_stayed_through_a_new_constraint() {
+    let mut world = World::with_nodes(1);
+    world.create("web", "v1", 1, |_| {});
+    world.settle();
+    world.update("web", |spec| {
+        let constraints = vec!["node.hostname==n1".to_owned()];
+        Arc::make_mut(&mut spec.task).placement = Some(Placement { constraints, ..Placement::default() });
+    });
+    world.pass(secs(60));
+    assert_eq!(world.show("web"), ["1 n1 v1 running/running"]);
+
+    world.update("web", |spec| {
+        let ports = vec![PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() }];
+        spec.endpoint = Some(EndpointSpec { ports, ..EndpointSpec::default() });
+    });
+    world.pass(secs(60));
+    assert_eq!(world.show("web"), ["1 n1 v1 shutdown/shutdown", "1 n1 v1 running/running"]);
+}
+
 #[test]
 fn a_second_update_takes_over_from_the_first() {
     let mut world = updating(3, "slow", UpdateConfig::default());
