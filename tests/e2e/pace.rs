@@ -50,6 +50,7 @@ id = "close"
 "#;
 
 fn author(mut account: Account, chapter: &str, lab: &str) -> Account {
+    account.use_own_cache();
     account.write("course/book/src/SUMMARY.md", "- [Tea](tea.md)\n");
     account.write("course/book/src/tea.md", chapter);
     account.write("course/labs/tea/lab.toml", lab);

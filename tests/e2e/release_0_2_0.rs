@@ -66,8 +66,7 @@ fn account() -> Account {
 
 /// Gives the account an empty image cache of its own, and the released settings.
 pub fn with_own_cache(mut account: Account) -> Account {
-    account.user.seed_cache(&account.home.join(".cache"));
-    account.user.env.push(("XDG_CACHE_HOME", account.home.join(".cache").into()));
+    account.use_own_cache();
     account.user.env.push(("XDG_CONFIG_HOME", account.home.join(".config").into()));
     account.write(".config/swarmlab/images.toml", text("images.toml"));
     account

@@ -31,6 +31,13 @@ impl Account {
         Self { user, cwd: home.clone(), home, state_dir: None, runtime }
     }
 
+    /// Stops sharing a cache with other tests and earlier runs, which may have saved images or a lab's state in it.
+    pub fn use_own_cache(&mut self) {
+        let cache = self.home.join(".cache");
+        self.user.seed_cache(&cache);
+        self.user.env.push(("XDG_CACHE_HOME", cache.into()));
+    }
+
     /// Returns the runtime directory, which holds the sockets. Release 0.1.0 also kept the nodes' disks there.
     pub fn runtime(&self) -> PathBuf {
         self.runtime.path().join("swarmlab")
