@@ -16,6 +16,7 @@ use super::cluster::{self, Layout};
 use super::daemon::{Daemon, Start};
 use super::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, NodePlan, Progress, api};
 use crate::machine::{self, Finding, Severity};
+use crate::speed;
 use lab_sandbox::{NODE_STATE, SandboxError, Supervisor, state};
 
 pub mod images;
@@ -24,7 +25,7 @@ mod userland;
 
 /// dockerd's data directory in a node.
 const STATE: &str = "/var/lib/docker";
-/// The timeout for loading the lab images into one node.
+/// The timeout for loading the lab images into one node. All nodes load them at once, so a slow machine gets longer.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
 /// If this environment variable is set, the lab images aren't loaded. The benchmark sets it and loads the images
 /// itself, so that it can time the daemons' startup separately.
@@ -179,7 +180,8 @@ impl Daemon for Daemons {
             return Ok(());
         }
         let archive = self.archive()?;
-        api::upload(socket, "/images/load?quiet=1", archive, LOAD_TIMEOUT).map(drop).map_err(|error| EngineError::Api {
+        let timeout = LOAD_TIMEOUT * speed::stretch();
+        api::upload(socket, "/images/load?quiet=1", archive, timeout).map(drop).map_err(|error| EngineError::Api {
             node: node.name.clone(),
             what: "couldn't load the lab images".into(),
             why: error.to_string(),
