@@ -27,6 +27,16 @@ fn message(world: &World) -> String {
     world.service("web").update_status.as_ref().map(|status| status.message.clone()).unwrap_or_default()
 }
 
+fn publish(spec: &mut ServiceSpec) {
+    let ports = vec![PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() }];
+    spec.endpoint = Some(EndpointSpec { ports, ..EndpointSpec::default() });
+}
+
+fn constrain_to_n1(spec: &mut ServiceSpec) {
+    let constraints = vec!["node.hostname==n1".to_owned()];
+    Arc::make_mut(&mut spec.task).placement = Some(Placement { constraints, ..Placement::default() });
+}
+
 #[test]
 fn tasks_are_replaced_one_at_a_time_the_old_one_first() {
     let mut world = updating(3, "v2", UpdateConfig { delay: secs(10), ..UpdateConfig::default() });
@@ -179,11 +189,6 @@ fn force_and_new_ports_replace_tasks() {
         Arc::make_mut(&mut spec.task).force_update += 1;
     }
 
-    fn publish(spec: &mut ServiceSpec) {
-        let ports = vec![PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() }];
-        spec.endpoint = Some(EndpointSpec { ports, ..EndpointSpec::default() });
-    }
-
     for edit in [force, publish] {
         let mut world = World::with_nodes(2);
         world.create("web", "v1", 2, |_| {});
@@ -201,10 +206,7 @@ fn a_new_constraint_moves_only_tasks_whose_nodes_do_not_meet_it() {
     let mut world = World::with_nodes(2);
     world.create("web", "v1", 2, |_| {});
     world.settle();
-    world.update("web", |spec| {
-        let constraints = vec!["node.hostname==n1".to_owned()];
-        Arc::make_mut(&mut spec.task).placement = Some(Placement { constraints, ..Placement::default() });
-    });
+    world.update("web", constrain_to_n1);
     world.pass(secs(60));
     assert_eq!(world.show("web"), ["1 n1 v1 running/running", "2 n2 v1 shutdown/shutdown", "2 n1 v1 running/running"]);
 }
@@ -215,17 +217,11 @@ fn a_new_port_replaces_a_task_that_stayed_through_a_new_constraint() {
     let mut world = World::with_nodes(1);
     world.create("web", "v1", 1, |_| {});
     world.settle();
-    world.update("web", |spec| {
-        let constraints = vec!["node.hostname==n1".to_owned()];
-        Arc::make_mut(&mut spec.task).placement = Some(Placement { constraints, ..Placement::default() });
-    });
+    world.update("web", constrain_to_n1);
     world.pass(secs(60));
     assert_eq!(world.show("web"), ["1 n1 v1 running/running"]);
 
-    world.update("web", |spec| {
-        let ports = vec![PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() }];
-        spec.endpoint = Some(EndpointSpec { ports, ..EndpointSpec::default() });
-    });
+    world.update("web", publish);
     world.pass(secs(60));
     assert_eq!(world.show("web"), ["1 n1 v1 shutdown/shutdown", "1 n1 v1 running/running"]);
 }
