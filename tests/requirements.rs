@@ -1,9 +1,10 @@
 //! Checks that every step of the book declares the features and images that its commands and stack files use, and that
-//! it uses no program that a machine may lack.
+//! it depends neither on a program that a machine may lack nor on the letters of a random ID.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use lab::{LAB_NODE, Lab, Probe, Step, StepKind};
 use lab_runner::answer::borrowed;
@@ -100,4 +101,35 @@ fn no_step_or_check_uses_a_program_that_a_machine_may_lack() {
         }
     }
     assert!(found.is_empty(), "{found:#?}");
+}
+
+fn files_under(path: &Path) -> Vec<PathBuf> {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|entry| files_under(&entry.unwrap().path())).collect(),
+        Err(_) => vec![path.to_owned()],
+    }
+}
+
+/// Returns `true` if a line filters containers by so short a word that a random ID may contain it. One task ID in 2,000
+/// contains `web`, and one in three million a given word of five letters.
+fn filters_by_short_word(line: &str) -> bool {
+    let mut names =
+        line.split("docker ps ").skip(1).filter_map(|flags| flags.split(['|', ')']).next()?.split_once(" name="));
+    names.any(|(_, name)| {
+        let word = name.split(|letter: char| !letter.is_alphanumeric() && !"_-".contains(letter)).next().unwrap();
+        (1..5).contains(&word.len())
+    })
+}
+
+#[test]
+fn no_filter_matches_another_containers_random_id() {
+    assert!(filters_by_short_word("docker exec $(docker ps -q -f name=web) nslookup stock"));
+
+    let mut found = Vec::new();
+    for file in ["book/src", "labs"].iter().flat_map(|dir| files_under(&Path::new(ROOT).join(dir))) {
+        let text = String::from_utf8_lossy(&fs::read(&file).unwrap()).into_owned();
+        let lines = text.lines().filter(|line| filters_by_short_word(line));
+        found.extend(lines.map(|line| format!("{}: {line}", file.display())));
+    }
+    assert!(found.is_empty(), "start these names with `^`: {found:#?}");
 }

@@ -117,7 +117,7 @@ fn health_checks_set_the_status(c: &Cluster) {
     c.until("manager1 inspect -f {{.State.Health.Status}} sick", |out| out == "unhealthy");
     c.ok("manager1 run -d --name well --health-cmd true --health-interval 100ms swarmlab/tools:1.0 sleep 1000");
     c.until("manager1 inspect -f {{.State.Health.Status}} well", |out| out == "healthy");
-    assert!(c.ok("manager1 ps -f name=sick").contains("(unhealthy)"));
+    assert!(c.ok("manager1 ps -f name=^sick").contains("(unhealthy)"));
 }
 
 #[test]

@@ -162,7 +162,7 @@ fn backup_restores_a_locked_swarm_on_another_node() {
     // The worker reconnects, and the tasks on both nodes get the secret.
     c.power("worker1", "start");
     for node in ["manager3", "worker1"] {
-        let task = c.until(&format!("{node} ps -q --filter name=safe"), |out| !out.is_empty());
+        let task = c.until(&format!("{node} ps -q --filter name=^safe"), |out| !out.is_empty());
         assert_eq!(c.ok(&format!("{node} exec {task} cat /run/secrets/code")), "4711");
     }
 }

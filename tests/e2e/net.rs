@@ -60,7 +60,7 @@ fn overlay_kernel_state_is_shown_by_network_name() {
         assert_eq!(vxlan["vxlan"]["port"], 4789);
         assert_eq!(vxlan["vxlan"]["local"], "10.77.0.11");
 
-        let task = c.ok("manager1 ps -q -f name=web");
+        let task = c.ok("manager1 ps -q -f name=^web");
         let page = net(&c, "manager1", &["--container", &task]);
         assert!(page.starts_with("container web.") && page.contains("eth0  veth"), "{page}");
 

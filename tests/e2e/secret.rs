@@ -36,7 +36,7 @@ fn secrets_reach_their_tasks_and_are_never_on_disk_in_plain_text() {
 
         c.ok("manager1 service create -q --name app --constraint node.hostname==worker1 --secret pw \
              --secret source=pw,target=/etc/key,mode=0400 swarmlab/tools:1.0 sleep 1000");
-        let app = c.ok("worker1 ps -q -f name=app");
+        let app = c.ok("worker1 ps -q -f name=^app");
         secret_is_mounted_read_only(&c, &app);
         inspect_hides_the_value(&c, &app);
         no_disk_holds_the_value(&c);
@@ -88,7 +88,7 @@ fn rotate_the_secret(c: &Cluster, app: &str) {
     c.refused("manager1 secret rm pw", 1, "secret 'pw' is in use by the following service: app");
     assert_eq!(c.feed("manager1 secret create pw.2 -", b"second").code, Some(0));
     c.ok("manager1 service update -q --secret-rm pw --secret-add source=pw.2,target=pw app");
-    let new_app = c.until("worker1 ps -q -f name=app", |out| !out.is_empty() && !out.contains(app));
+    let new_app = c.until("worker1 ps -q -f name=^app", |out| !out.is_empty() && !out.contains(app));
     assert_eq!(c.ok(&format!("worker1 exec {new_app} cat /run/secrets/pw")), "second");
 }
 
@@ -121,7 +121,7 @@ fn template_is_expanded_for_each_task(c: &Cluster) {
     // Either node may get either slot.
     let mut slots = Vec::new();
     for node in ["manager1", "worker1"] {
-        let app = c.ok(&format!("{node} ps -q -f name=app"));
+        let app = c.ok(&format!("{node} ps -q -f name=^app"));
         assert_eq!(c.ok(&format!("{node} exec {app} stat -c %a /plain /etc/app.conf")), "444\n440");
         let content = c.ok(&format!("{node} exec {app} cat /etc/app.conf"));
         let (slot, rest) = content.strip_prefix(&format!("{node} ")).unwrap().split_once(' ').unwrap();

@@ -114,7 +114,7 @@ fn api_inspect_command(path: &str) -> Option<String> {
 }
 
 fn in_container(container: &str, command: &str) -> String {
-    format!("docker exec $(docker ps -q -f name={container}) {command}")
+    format!("docker exec $(docker ps -q -f name=^{container}) {command}")
 }
 
 /// Extracts the service name from a percent-encoded `filters={"service":["web"]}` query.
