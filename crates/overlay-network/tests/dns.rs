@@ -220,6 +220,24 @@ fn names_are_answered_over_udp_and_tcp() {
 }
 
 #[test]
+fn names_are_answered_while_the_daemons_thread_is_blocked() {
+    in_namespaces(async || {
+        let servers = servers();
+        let container = Container::start();
+        servers.start("c", container.tid, view(&[])).await.unwrap();
+
+        let socket = container.udp().into_std().unwrap();
+        socket.set_nonblocking(false).unwrap();
+        socket.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        socket.send(&query(1, "web.", RecordType::A).to_vec().unwrap()).unwrap();
+
+        let mut reply = [0; 4096];
+        let length = socket.recv(&mut reply).unwrap();
+        assert_eq!(addresses(&Message::from_vec(&reply[..length]).unwrap()).len(), 3);
+    });
+}
+
+#[test]
 fn every_address_is_first_equally_often() {
     in_namespaces(async || {
         let servers = servers();
@@ -408,7 +426,10 @@ fn stopping_a_server_cancels_its_pending_queries() {
     in_namespaces(async || {
         let servers = servers();
         let container = Container::start();
-        let silent = upstream(|_| vec![]).await;
+        // The usual mock would close the TCP connection, which ends that query.
+        let silent_udp = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let silent = silent_udp.local_addr().unwrap();
+        let _silent_tcp = TcpListener::bind(silent).await.unwrap();
         servers.start("c", container.tid, view(&[silent])).await.unwrap();
 
         // Leave one UDP and one TCP query waiting for the upstream server.
@@ -451,14 +472,7 @@ fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
             assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
 
             drop(servers);
-            // Wait for the old servers' aborted tokio tasks, which only finish when the runtime next polls them. In a
-            // real restart, those tasks would end with the daemon's process.
-            within(10, async {
-                while container.try_tcp().is_ok() {
-                    tokio::task::yield_now().await;
-                }
-            })
-            .await;
+            assert!(container.try_tcp().is_err());
         }
     });
 }

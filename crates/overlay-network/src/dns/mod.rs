@@ -35,6 +35,7 @@ mod redirect;
 mod server;
 #[cfg(test)]
 mod tests;
+mod thread;
 mod wire;
 
 pub use answer::{Answer, Transport, answer};

@@ -1,16 +1,17 @@
 //! A node's DNS servers. Each container gets a UDP and a TCP socket at 127.0.0.11 in its namespace, and one tokio
-//! task in the daemon serves both sockets. An idle server costs only those two sockets and that task.
+//! task on a shared thread serves both sockets. An idle server costs only those two sockets and that task.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use hickory_proto::op::{Message, ResponseCode};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
@@ -18,6 +19,7 @@ use tokio::time::timeout;
 use super::answer::{Answer, Transport, answer, failure};
 use super::forward::{forward, framed};
 use super::names::{Names, Rotation};
+use super::thread::ServerThread;
 use super::{DnsView, redirect};
 use crate::apply::{NetError, NetNamespace};
 
@@ -52,6 +54,8 @@ struct Shared {
     /// The aborted tokio tasks of stopped servers. Each task keeps its sockets open until the runtime drops the task.
     stopping: Mutex<Vec<(String, JoinHandle<()>)>>,
     started: AtomicUsize,
+    /// Started with the first server, so that a node without containers has no such thread.
+    thread: Mutex<Option<ServerThread>>,
 }
 
 struct Server {
@@ -88,6 +92,7 @@ impl DnsServers {
                 servers: Mutex::default(),
                 stopping: Mutex::default(),
                 started: AtomicUsize::new(start),
+                thread: Mutex::default(),
             }),
         }
     }
@@ -104,7 +109,7 @@ impl DnsServers {
     /// the next daemon start new servers for containers that are still running. The sockets keep the namespace alive
     /// until [`stop`](Self::stop) is called.
     ///
-    /// Must be called within the tokio runtime that will run the server.
+    /// The server runs on another thread, so it answers even while the caller's is blocked.
     ///
     /// # Errors
     /// Fails if the process no longer exists, or if something in the container already listens on the server's port.
@@ -128,6 +133,9 @@ impl DnsServers {
 
         let io = |source| NetError::Io { what: format!("listen on {ADDRESS}:{port} in container {container}"), source };
         let (udp, tcp) = namespace.within(|| bind(port))?.map_err(io)?;
+        let runtime = self.runtime().map_err(io)?;
+        // A socket belongs to the runtime in which it is converted.
+        let _entered = runtime.enter();
         let udp = UdpSocket::from_std(udp).map_err(io)?;
         let tcp = TcpListener::from_std(tcp).map_err(io)?;
 
@@ -137,7 +145,7 @@ impl DnsServers {
             rotation: Mutex::new(Rotation::new(self.shared.started.fetch_add(1, Ordering::Relaxed))),
             outstanding: Semaphore::new(MAX_OUTSTANDING),
         });
-        let task = tokio::spawn(serve(udp, tcp, Arc::clone(&state)));
+        let task = runtime.spawn(serve(udp, tcp, Arc::clone(&state)));
         lock(&self.shared.servers).insert(container.to_owned(), Server { state, task });
         Ok(())
     }
@@ -160,17 +168,15 @@ impl DnsServers {
         stopping.push((container.to_owned(), server.task));
     }
 
+    fn runtime(&self) -> io::Result<Handle> {
+        let mut slot = lock(&self.shared.thread);
+        let thread = slot.take().map_or_else(ServerThread::start, Ok)?;
+        Ok(slot.insert(thread).runtime().clone())
+    }
+
     fn take_stopping(&self, container: &str) -> Vec<JoinHandle<()>> {
         let mut stopping = lock(&self.shared.stopping);
         stopping.extract_if(.., |(owner, _)| owner == container).map(|(_, task)| task).collect()
-    }
-}
-
-impl Drop for Shared {
-    fn drop(&mut self) {
-        for server in lock(&self.servers).values() {
-            server.task.abort();
-        }
     }
 }
 
@@ -218,7 +224,7 @@ fn answer_batch(socket: &Arc<UdpSocket>, state: &Arc<ServerState>, forwards: &mu
             Answer::Ignore => None,
             Answer::Forward if forwards.len() >= MAX_OUTSTANDING => failure(&query, ResponseCode::Refused),
             Answer::Forward => {
-                forwards.spawn(forward_udp(Arc::clone(socket), Arc::clone(state), query, client));
+                forwards.spawn(forward_udp(Arc::downgrade(socket), Arc::clone(state), query, client));
                 None
             }
         };
@@ -231,9 +237,12 @@ fn answer_batch(socket: &Arc<UdpSocket>, state: &Arc<ServerState>, forwards: &mu
     true
 }
 
-async fn forward_udp(socket: Arc<UdpSocket>, state: Arc<ServerState>, query: Vec<u8>, client: SocketAddr) {
-    if let Some(reply) = state.forward(&query, Transport::Udp).await {
-        let _ = socket.send_to(&reply, client).await;
+/// Holds the socket weakly, so that its port is free as soon as the server's own task has ended.
+async fn forward_udp(socket: Weak<UdpSocket>, state: Arc<ServerState>, query: Vec<u8>, client: SocketAddr) {
+    if let Some(reply) = state.forward(&query, Transport::Udp).await
+        && let Some(socket) = socket.upgrade()
+    {
+        let _ = socket.try_send_to(&reply, client);
     }
 }
 
