@@ -86,6 +86,7 @@ pub struct Gossip {
     out: VecDeque<Output>,
     /// The nodes whose record changes this node still has to acknowledge.
     acknowledge: BTreeSet<NodeId>,
+    holds_acknowledgements: bool,
     missing: BTreeMap<NodeId, MissingMember>,
     digest_at: Option<Timestamp>,
     greet_at: Option<Timestamp>,
@@ -122,6 +123,7 @@ impl Gossip {
             choices,
             out: VecDeque::new(),
             acknowledge: BTreeSet::new(),
+            holds_acknowledgements: false,
             missing: BTreeMap::new(),
             digest_at: None,
             greet_at: None,
@@ -160,9 +162,17 @@ impl Gossip {
     pub fn poll_output(&mut self) -> Option<Output> {
         if self.out.is_empty() && !self.left {
             self.push();
-            self.acknowledge();
+            if !self.holds_acknowledgements {
+                self.acknowledge();
+            }
         }
         self.out.pop_front()
+    }
+
+    /// Sets whether to postpone acknowledging other nodes' changes, for a caller that hasn't acted on their events yet.
+    /// The events of a change come before its acknowledgement.
+    pub fn hold_acknowledgements(&mut self, holds: bool) {
+        self.holds_acknowledgements = holds;
     }
 
     /// Returns when [`Self::tick`] should be called next.

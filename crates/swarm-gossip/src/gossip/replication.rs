@@ -298,7 +298,9 @@ impl Gossip {
         let members: Vec<NodeId> = self.live.keys().copied().collect();
         self.digest_at = (!members.is_empty()).then(|| self.now.plus(self.timings.anti_entropy));
         let Some(member) = self.choose(members.clone(), 1).pop() else { return };
-        let owners: Vec<NodeId> = [self.membership.me().node()].into_iter().chain(members).collect();
+        // A summary of the member's own records would acknowledge them.
+        let others = members.into_iter().filter(|owner| *owner != member || !self.holds_acknowledgements);
+        let owners: Vec<NodeId> = [self.membership.me().node()].into_iter().chain(others).collect();
         let mut digest = Some(self.members_digest());
         for owners in owners.chunks(MAX_SUMMARIES) {
             let summaries = owners.iter().filter_map(|owner| self.summary(*owner)).collect();

@@ -33,7 +33,22 @@ pub(super) enum Command {
     Input(Input),
     Keys(Vec<EncryptionKey>),
     Settled(NetworkId, String, oneshot::Sender<()>),
+    Applied(u64),
     Leave(oneshot::Sender<()>),
+}
+
+/// How many events were sent, and how many of them the receiver has acted on.
+#[derive(Debug, Default)]
+pub(super) struct EventCounts {
+    sent: u64,
+    /// `None` if the receiver doesn't report that.
+    applied: Option<u64>,
+}
+
+impl EventCounts {
+    fn has_backlog(&self) -> bool {
+        self.applied.is_some_and(|applied| applied < self.sent)
+    }
 }
 
 /// Limits a warning to once per [`WARNING_INTERVAL`].
@@ -63,6 +78,7 @@ pub(super) struct Driver {
     pub arrived: mpsc::Receiver<(SocketAddr, Vec<u8>)>,
     pub commands: mpsc::UnboundedReceiver<Command>,
     pub events: mpsc::UnboundedSender<Event>,
+    pub event_counts: EventCounts,
     pub keys: Keyring,
     /// The number of payloads that couldn't be decrypted.
     pub unopened: Arc<AtomicU64>,
@@ -174,6 +190,11 @@ impl Driver {
                 }
             }
 
+            Command::Applied(count) => {
+                self.event_counts.applied = Some(count);
+                self.gossip.hold_acknowledgements(self.event_counts.has_backlog());
+            }
+
             Command::Settled(network, id, reply) => state.waiting.push((network, id, reply)),
             Command::Leave(reply) => {
                 self.gossip.handle(self.clock.now(), Input::Leave);
@@ -219,8 +240,12 @@ impl Driver {
     async fn process_outputs(&mut self, random: &SystemRandom) {
         while let Some(output) = self.gossip.poll_output() {
             match output {
-                // If the receiver is gone, the events aren't needed.
-                Output::Event(event) => drop(self.events.send(event)),
+                Output::Event(event) => {
+                    // If the receiver is gone, the events aren't needed.
+                    let _ = self.events.send(event);
+                    self.event_counts.sent += 1;
+                    self.gossip.hold_acknowledgements(self.event_counts.has_backlog());
+                }
                 Output::Datagram { to, bytes } => {
                     let Some(sealed) = self.keys.seal(random, Transport::Datagram, &bytes) else { continue };
                     // A full buffer or a missing route counts as packet loss, which gossip tolerates.

@@ -26,7 +26,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::clock::{RunningClock, calm};
-use driver::{Command, Driver};
+use driver::{Command, Driver, EventCounts};
 use sealing::Keyring;
 pub(crate) use sealing::in_use;
 use streams::Streams;
@@ -96,6 +96,7 @@ impl GossipHandle {
             arrived,
             commands: commanded,
             events,
+            event_counts: EventCounts::default(),
             keys: Keyring::new(&keys),
             unopened: Arc::clone(&unopened),
         };
@@ -141,6 +142,12 @@ impl GossipHandle {
         let (reply, settled) = oneshot::channel();
         self.command(Command::Settled(network, id, reply));
         let _ = tokio::time::timeout(limit, settled).await;
+    }
+
+    /// Reports that the first `count` events have taken effect. From the first call on, other nodes' changes are
+    /// acknowledged only when all events have, so that [`Self::settled`] on those nodes also waits for this node's kernel.
+    pub(crate) fn applied(&self, count: u64) {
+        self.command(Command::Applied(count));
     }
 
     /// Tells the peers that this node is leaving, and stops gossip for all clones of this handle.

@@ -139,6 +139,24 @@ async fn a_settled_record_has_reached_all_nodes() {
 }
 
 #[tokio::test]
+async fn a_record_settles_only_when_the_other_node_has_applied_it() {
+    let mut nodes = cluster(2, &[key(1, 1)]).await;
+    nodes[1].handle.applied(0);
+    nodes[0].handle.publish(record("a"));
+    nodes[1].until("it has the record", |node| node.records.len() == 1).await;
+
+    // This is long enough for a retransmission and a periodic digest.
+    let limit = Duration::from_millis(1200);
+    let started = Instant::now();
+    nodes[0].handle.settled(NETWORK, "a".into(), limit).await;
+    assert!(started.elapsed() >= limit);
+
+    nodes[1].handle.applied(u64::MAX);
+    let settled = nodes[0].handle.settled(NETWORK, "a".into(), LIMIT * 2);
+    tokio::time::timeout(LIMIT, settled).await.unwrap();
+}
+
+#[tokio::test]
 async fn a_node_with_the_wrong_key_is_ignored() {
     let cluster_keys = vec![key(1, 1)];
     let wrong_key = key(2, 1);

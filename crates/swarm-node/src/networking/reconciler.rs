@@ -41,13 +41,12 @@ const RESTART_GRACE: Duration = Duration::from_secs(2);
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The maximum time that a stopping swarm task waits for the other nodes to acknowledge its removal from the load
-/// balancer. Docker always waits for the full time. Here the wait ends as soon as all nodes have acknowledged, which
-/// takes milliseconds unless a node is busy or dead.
+/// balancer. Docker always waits for the full time. Here the wait ends as soon as all nodes have updated their
+/// kernel state and acknowledged, which takes milliseconds unless a node is busy or dead.
 const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a stopping swarm task keeps serving after the other nodes have acknowledged its removal from the load
-/// balancer. Connections can still be routed to the task until all nodes, including this one, have updated their kernel
-/// state.
+/// How long a stopping swarm task keeps serving after its removal from the load balancers, for the connections that
+/// were already on their way.
 const DRAIN_DELAY: Duration = Duration::from_millis(500);
 
 /// A request to the reconciler.
@@ -99,6 +98,8 @@ pub(super) struct NetworkReconciler {
     driver: Option<OverlayDriver>,
     gossip: Option<GossipHandle>,
     events: Option<mpsc::UnboundedReceiver<Event>>,
+    /// How many of `events` have been handled.
+    handled_events: u64,
     records: Records,
     peers: BTreeMap<NodeId, NetworkPeer>,
     local: BTreeMap<String, JoiningContainer>,
@@ -131,6 +132,7 @@ impl NetworkReconciler {
             driver: None,
             gossip: None,
             events: None,
+            handled_events: 0,
             records: BTreeMap::new(),
             peers: BTreeMap::new(),
             local: BTreeMap::new(),
@@ -341,6 +343,8 @@ impl NetworkReconciler {
                 for record in self.records.values().flat_map(BTreeMap::values) {
                     gossip.publish(record.clone());
                 }
+                self.handled_events = 0;
+                gossip.applied(0);
                 self.gossip = Some(gossip);
                 self.events = Some(events);
             }
@@ -388,6 +392,7 @@ impl NetworkReconciler {
     }
 
     fn handle_gossip(&mut self, event: Event) {
+        self.handled_events += 1;
         match event {
             Event::Up(peer) => {
                 info!("node {} ({}) joined the gossip cluster", peer.name, peer.id);
@@ -497,10 +502,13 @@ impl NetworkReconciler {
             && !published.is_empty()
             && let Some(gossip) = self.gossip.clone()
         {
+            let (reconciled, is_reconciled) = oneshot::channel();
+            self.waiting.push(reconciled);
             tokio::spawn(async move {
                 for (network, id) in published {
                     gossip.settled(network, id, ACK_TIMEOUT).await;
                 }
+                let _ = is_reconciled.await;
                 tokio::time::sleep(DRAIN_DELAY).await;
                 let _ = done.send(());
             });
@@ -551,6 +559,9 @@ impl NetworkReconciler {
             self.update_data_plane().await;
         }
 
+        if let Some(gossip) = &self.gossip {
+            gossip.applied(self.handled_events);
+        }
         for reply in self.waiting.drain(..) {
             let _ = reply.send(Ok(()));
         }
