@@ -245,6 +245,8 @@ fn mark_and_publish(browser: &mut Browser, teacher: &Account) {
 fn an_incident_is_judged_live_and_its_cause_is_never_sent() {
     needs_host!();
     let teacher = with_note_and_question(teacher(), "class new hw --incidents networks --exam 30");
+    // Connections to a closed port time out, which must not be taken for a slow machine.
+    deal_to_bob(&teacher, "The worker can't connect to its manager.");
     let mut host = host(&teacher, ".");
     let assignment = Class::read(&teacher.cwd, &Content::Embedded).unwrap().assignment;
     let edition = assignment.edition_of("ada").unwrap();
@@ -295,6 +297,16 @@ fn an_incident_is_judged_live_and_its_cause_is_never_sent() {
     assert_eq!(host.end(Signal::SIGINT), Some(0));
     teacher.expect("mark list", 0, &["Nothing needs you"]);
     teacher.expect("class table .", 0, &["ada@example.edu,5,", "bob@example.edu,0,"]);
+}
+
+/// Chooses a secret with which Bob draws the incident that has this in a hint.
+fn deal_to_bob(teacher: &Account, hint: &str) {
+    let is_dealt = (0..500).any(|number| {
+        teacher.write("hw/secret.txt", format!("{number:04}5ec2e7c0ffee").repeat(4));
+        let assignment = Class::read(&teacher.cwd, &Content::Embedded).unwrap().assignment;
+        assignment.edition_of("bob").unwrap().exercises[1].step().hints.concat().contains(hint)
+    });
+    assert!(is_dealt);
 }
 
 /// Returns what would give a student's tasks away.

@@ -24,19 +24,32 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Describes one change that is still in progress in the swarm and that affects `step`. Returns `None` if the swarm has
 /// converged or can't be queried.
 pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
-    survey(cluster, step).0
+    survey(cluster, step).activity
+}
+
+/// One look at the swarm.
+pub(super) struct Survey {
+    /// As for [`in_progress`].
+    pub activity: Option<String>,
+    pub swarm: Option<Swarm>,
+    /// How long the managers took to answer. It leaves out the tests of whether a node can reach them: behind a
+    /// firewall, those last until their timeout even on an idle machine.
+    pub latency: Duration,
 }
 
 /// Like [`in_progress`], but also returns what was seen.
-pub(super) fn survey(cluster: &dyn Cluster, step: &Step) -> (Option<String>, Option<Swarm>) {
-    let Some(manager) = Manager::of(cluster, TIMEOUT) else {
-        let election = "no manager is responding yet, possibly because a leader election is in progress";
-        return (can_elect(cluster).then(|| election.to_owned()), None);
+pub(super) fn survey(cluster: &dyn Cluster, step: &Step) -> Survey {
+    let started = Instant::now();
+    let answer = Manager::of(cluster, TIMEOUT).map(|manager| manager.swarm());
+    let latency = started.elapsed();
+
+    let election = "no manager is responding yet, possibly because a leader election is in progress";
+    let activity = match &answer {
+        None => can_elect(cluster).then(|| election.to_owned()),
+        Some(Ok(swarm)) => changing_node(cluster, &swarm.members).or_else(|| changing_service(swarm, step)),
+        Some(Err(_)) => Some("the managers are slow to respond".to_owned()),
     };
-    match manager.swarm() {
-        Ok(swarm) => (changing_node(cluster, &swarm.members).or_else(|| changing_service(&swarm, step)), Some(swarm)),
-        Err(_) => (Some("the managers are slow to respond".to_owned()), None),
-    }
+    Survey { activity, swarm: answer.and_then(Result::ok), latency }
 }
 
 /// The swarm's next attempt at a task that has failed.

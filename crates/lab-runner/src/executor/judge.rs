@@ -233,11 +233,10 @@ impl Executor<'_> {
         let mut activity = None;
         let mut latency = Duration::ZERO;
         let mut survey = || {
-            let started = Instant::now();
-            let view;
-            (activity, view) = convergence::survey(self.cluster, step);
-            latency = started.elapsed();
-            view
+            let survey = convergence::survey(self.cluster, step);
+            activity = survey.activity;
+            latency = survey.latency;
+            survey.swarm
         };
 
         // For an exercise, find out first whether the swarm is still converging, and only then run the checks. Their
