@@ -52,6 +52,9 @@ jobs:
       # The cache key includes the compression method, so zstd must be installed before the cache is restored.
       - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl git zstd
       - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - run: |
           curl -fsSL https://sh.rustup.rs | sh -s -- -y --profile minimal
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"

@@ -22,6 +22,9 @@ jobs:
       - name: Allow user namespaces, which Ubuntu restricts
         run: sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
       - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 26
       - run: |
           curl -fsSL https://sh.rustup.rs | sh -s -- -y --profile minimal
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"

@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { PAGE_BYTES } from "../../crates/lab-web/src/page/online/memory.js";
 
 test("every byte of an empty page changes its hash, and no other page's", async () => {
-  const source = fileURLToPath(new URL("../../book/online/hash.wat", import.meta.url));
+  const source = `${import.meta.dirname}/../../book/online/hash.wat`;
   const memory = new WebAssembly.Memory({ initial: 1 });
   const { instance } = await WebAssembly.instantiate(execFileSync("wat2wasm", [source, "--output=-"]), { emulator: { memory } });
   const { hashPage } = instance.exports;
