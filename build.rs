@@ -7,6 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, io};
 
+// These are build dependencies only for their features; see Cargo.toml.
+#[cfg(target_os = "linux")]
+use {fastrand as _, indexmap as _, libc as _, num_traits as _, protobuf as _, regex_automata as _, typenum as _};
+
 /// The paths to embed. Anything else, such as a built book, is left out.
 const ROOTS: [&str; 5] = ["book/src", "book/theme", "labs", "book.toml", "released-labs"];
 

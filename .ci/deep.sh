@@ -9,8 +9,8 @@
 # shellcheck source=.ci/scheduler.sh
 . .ci/scheduler.sh
 
-# The first two delete their large build directories, so they run before the others fill the disk.
-builds=(source_installs oldest_rust compiles_for_32_bits other_systems without_web_libraries released_api_is_kept release)
+# The first one deletes its large build directory, so it runs before the others fill the disk.
+builds=(source_installs compiles_for_32_bits other_systems without_web_libraries released_api_is_kept release)
 declare -A key_of=()
 
 # Long jobs come first. Besides the scheduler's traits, `chapter` marks a job whose result depends only on `chapter_inputs`.
@@ -19,7 +19,6 @@ declare_jobs() {
   local chapter all_chapters
   mapfile -t all_chapters < <(chapters)
   job all 25 '' source_installs
-  job all 8 '' oldest_rust
   job all 3 '' compiles_for_32_bits other_systems without_web_libraries
   job all 10 '' released_api_is_kept
   job all 45 '' release

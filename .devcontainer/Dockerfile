@@ -1,5 +1,5 @@
 # A development container that has swarmlab built from this checkout. Releases have a smaller image; see packaging/image.
-FROM rust:1-slim-trixie
+FROM rust:1.100-slim-trixie
 # Nodes can run these programs too.
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends bash-completion curl git iproute2 less nano procps \

@@ -25,7 +25,7 @@ fn output(command: &mut Command) -> BenchResult<Vec<u8>> {
 }
 
 fn digest(content: &[u8]) -> String {
-    format!("sha256:{:x}", Sha256::digest(content))
+    format!("sha256:{}", hex::encode(Sha256::digest(content)))
 }
 
 /// Serves the compressed layers in `context` as the image `bench`, and returns the registry's address.

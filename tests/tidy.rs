@@ -52,9 +52,9 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("lab-incident", &["lab", "classroom"]),
         ("swarm-manager", &["swarm-types", "go-template"]),
         ("swarm-agent", &["swarm-types"]),
-        ("lab-programs", &["go-template"]),
+        ("lab-programs", &["go-template", "tls-provider"]),
         ("http-connection", &[]),
-        ("registry-client", &["http-connection", "known-server"]),
+        ("registry-client", &["http-connection", "known-server", "tls-provider"]),
         (
             "engine-api",
             &[
@@ -94,7 +94,8 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("web-libraries", &[]),
         ("xterm-js", &["web-libraries"]),
         ("known-server", &[]),
-        ("docker-endpoint", &["known-server"]),
+        ("tls-provider", &[]),
+        ("docker-endpoint", &["known-server", "tls-provider"]),
         ("docker-cli", &["docker-api", "docker-endpoint", "http-connection", "image-reference", "go-template"]),
         (
             "swarm-node",
@@ -106,6 +107,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "network-plan",
                 "overlay-network",
                 "known-server",
+                "tls-provider",
                 "http-connection",
             ],
         ),
@@ -184,6 +186,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "classroom",
                 "http-connection",
                 "known-server",
+                "tls-provider",
                 "versioned-file",
             ],
         ),
@@ -192,6 +195,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
             &[
                 "lab-teach",
                 "lab-web",
+                "tls-provider",
                 "lab-learner",
                 "lab-runner",
                 "lab-cluster",

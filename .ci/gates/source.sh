@@ -2,7 +2,7 @@
 # Gates that check the source and compile it in other ways, without running it.
 
 # Set by .ci/run.
-: "${cache:?}" "${scratch:?}"
+: "${scratch:?}"
 
 pure_crates=(swarm-types swarm-gossip network-plan swarm-manager swarm-agent swarm-sim docker-api dockerfile go-template
   image-reference lab classroom lab-incident)
@@ -31,15 +31,6 @@ dependencies() {
     tail -n 3 "$scratch/fetch"
     printf '\nSKIPPED advisories: this machine lacks advisory-db\n' >>"$scratch/notes"
   fi
-}
-
-# The program compiles with the oldest Rust that Cargo.toml claims.
-oldest_rust() {
-  local version
-  version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-  conda_environment "rust-$version" "rust=$version"
-  PATH=$cache/rust-$version/bin:$PATH CARGO_TARGET_DIR=$scratch/rust-$version \
-    CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=cc cargo check --locked --quiet --workspace
 }
 
 wasm() { cargo check --quiet --target wasm32-unknown-unknown "${pure_crates[@]/#/--package=}"; }

@@ -77,7 +77,7 @@ pub fn layer(text: &[u8]) -> Vec<u8> {
 
 pub fn sha256(data: &[u8]) -> String {
     use sha2::Digest as _;
-    format!("sha256:{:x}", sha2::Sha256::digest(data))
+    format!("sha256:{}", hex::encode(sha2::Sha256::digest(data)))
 }
 
 #[test]

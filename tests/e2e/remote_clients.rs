@@ -44,7 +44,7 @@ fn certificates(client_dir: &Path) -> rustls::ServerConfig {
 fn server_config(authority: CertificateDer<'static>, certificate: &str, key: &str) -> rustls::ServerConfig {
     let mut roots = RootCertStore::empty();
     roots.add(authority).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider::provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build().unwrap();
 
     rustls::ServerConfig::builder_with_provider(provider)

@@ -25,7 +25,7 @@ fn tokens(source: &str) -> Vec<&str> {
         let mut rest = line.split("// ").next().unwrap_or_default().split("//!").next().unwrap_or_default();
         while let Some(first) = rest.chars().next() {
             let end = if is_word(first) { rest.find(|c| !is_word(c)).unwrap_or(rest.len()) } else { first.len_utf8() };
-            tokens.extend(Some(&rest[..end]).filter(|_| !first.is_whitespace()));
+            tokens.extend((!first.is_whitespace()).then_some(&rest[..end]));
             rest = &rest[end..];
         }
     }

@@ -108,7 +108,7 @@ pub(crate) fn separator(text: &str) -> u8 {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let count = |separator: &u8| first.split('"').step_by(2).flat_map(str::bytes).filter(|c| c == separator).count();
     // If counts are equal, the later separator in this list wins.
-    [b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',')
+    b"\t;,".iter().copied().max_by_key(count).unwrap_or(b',')
 }
 
 /// Formats one row, including its line ending. Cells that a spreadsheet would treat as formulas are prefixed with `'`,

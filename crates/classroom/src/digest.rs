@@ -10,7 +10,7 @@ pub(crate) fn hex(parts: &[&[u8]]) -> String {
         digest.update((part.len() as u64).to_le_bytes());
         digest.update(part);
     }
-    format!("{:x}", digest.finalize())
+    hex::encode(digest.finalize())
 }
 
 /// Returns the start of [`hex`], for a digest that people read.

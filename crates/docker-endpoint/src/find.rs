@@ -137,7 +137,7 @@ fn read_named_or(named: &str, default: &Path) -> Result<Option<Vec<u8>>, ReadErr
 /// Loads a Docker context. The context's files are in directories whose name is the SHA-256 digest of the context's
 /// name.
 fn from_context(folder: &Path, name: &str) -> Result<Endpoint, FindError> {
-    let digest = format!("{:x}", Sha256::digest(name));
+    let digest = hex::encode(Sha256::digest(name));
     let folder = folder.join("contexts");
     let metadata = match json(&folder.join("meta").join(&digest).join("meta.json")) {
         Err(error) if error.is_not_found() => return Err(FindError::NoSuchContext(error)),

@@ -64,7 +64,7 @@ pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, C
         return Err(ConfigError::MissingAuthority);
     }
 
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider::provider());
     let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions()?;
     let builder = if verify {
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();

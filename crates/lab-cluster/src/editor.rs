@@ -1,13 +1,11 @@
 //! `edit FILE`, the text editor on every node. The machine may have none, or only one that a beginner can't leave.
 
 use std::fs::{self, File};
-use std::io::{self, IsTerminal, Read};
-use std::os::fd::AsFd;
-use std::os::unix::net::UnixDatagram;
+use std::io::{self, BufReader, IsTerminal, Read};
 use std::process::ExitCode;
-use std::time::Duration;
 
 use lab::{ChangeError, FileChange};
+use tempfile::TempDir;
 
 /// The program's name.
 pub const NAME: &str = "edit";
@@ -89,32 +87,31 @@ fn open_in_page(file: &str) -> Result<(), EditError> {
 }
 
 fn open_here(file: &str) -> Result<(), EditError> {
-    // The list of keys is a message, and must not disappear while a beginner is still looking for it.
-    let config = kibi::Config { message_dur: Duration::from_secs(24 * 3600), ..kibi::Config::default() };
-    let mut editor = kibi::Editor::new(config)?;
+    // The editor must also open on a full disk, where it does without these settings.
+    let settings = write_settings();
+    if let Ok(directory) = &settings {
+        // SAFETY: `edit` starts no threads.
+        unsafe { std::env::set_var("XDG_CONFIG_HOME", directory.path()) };
+    }
 
-    // Kibi's keys are fixed, and it reads them from standard input.
-    let terminal = File::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let keyboard = terminal.try_clone()?;
-    let (sender, receiver) = UnixDatagram::pair()?;
-    nix::unistd::dup2_stdin(&receiver).map_err(io::Error::from)?;
-    std::thread::spawn(move || forward_keys(keyboard, &sender));
-    let result = editor.run(Some(file));
-
-    // Dropping the editor restores the terminal's settings through standard input.
-    nix::unistd::dup2_stdin(&terminal).map_err(io::Error::from)?;
-    Ok(result?)
+    Ok(kibi::run(Some(file), &mut BufReader::new(Keyboard))?)
 }
 
-/// Turns F10 into Ctrl-Q, which browsers and IDEs keep for themselves. A read that timed out becomes an empty datagram,
-/// because that is how the editor recognizes Esc.
-fn forward_keys(mut keyboard: File, editor: &UnixDatagram) -> io::Result<()> {
-    let mut bytes = [0; 1024];
-    loop {
-        match keyboard.read(&mut bytes).map(|count| &bytes[..count]) {
-            Ok(b"\x1b[21~") => editor.send(b"\x11")?,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            keys => editor.send(keys?)?,
-        };
+/// Returns a temporary configuration directory, which is Kibi's only source of settings.
+fn write_settings() -> io::Result<TempDir> {
+    let directory = tempfile::tempdir()?;
+    fs::create_dir(directory.path().join("kibi"))?;
+    // The list of keys is a message, and must not disappear while a beginner is still looking for it.
+    fs::write(directory.path().join("kibi/config.ini"), "message_duration = 86400\n")?;
+    Ok(directory)
+}
+
+/// Standard input, with F10 turned into Ctrl-Q, which browsers and IDEs keep for themselves. Kibi's keys are fixed.
+struct Keyboard;
+
+impl Read for Keyboard {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let count = io::stdin().read(bytes)?;
+        if &bytes[..count] == b"\x1b[21~" { b"\x11".as_slice().read(bytes) } else { Ok(count) }
     }
 }

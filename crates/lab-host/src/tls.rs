@@ -21,7 +21,7 @@ pub fn read(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, CliErro
     let private = PrivateKeyDer::from_pem_slice(&read_file(key)?);
     let private = private.map_err(|_| expected(key, "a private key without a passphrase"))?;
 
-    let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ServerConfig::builder_with_provider(Arc::new(tls_provider::provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(CliError::other)?.with_no_client_auth();
     let mismatch =
         |error| CliError::caused_by(format!("{} doesn't go with {}", key.display(), certificate.display()), error);

@@ -95,7 +95,7 @@ impl Pool<'_> {
 
     /// Stops counting this thread as accepting. If it was the last, a new one takes its place.
     fn hand_over<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>) {
-        if self.accepting.fetch_update(SeqCst, SeqCst, |count| (count > 1).then(|| count - 1)).is_ok() {
+        if self.accepting.try_update(SeqCst, SeqCst, |count| (count > 1).then(|| count - 1)).is_ok() {
             return;
         }
 
@@ -109,7 +109,7 @@ impl Pool<'_> {
 
 /// Increments `counter` if it's below `limit`, and returns whether it was.
 fn increment_below(counter: &AtomicUsize, limit: usize) -> bool {
-    counter.fetch_update(SeqCst, SeqCst, |count| (count < limit).then_some(count + 1)).is_ok()
+    counter.try_update(SeqCst, SeqCst, |count| (count < limit).then_some(count + 1)).is_ok()
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ pub fn key(parts: &[&[u8]]) -> String {
         digest.update((part.len() as u64).to_le_bytes());
         digest.update(part);
     }
-    format!("{:x}", digest.finalize()).chars().take(32).collect()
+    hex::encode(digest.finalize()).chars().take(32).collect()
 }
 
 /// Returns the [`key`] of a folder's paths and contents. A missing folder counts as empty.

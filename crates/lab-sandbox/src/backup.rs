@@ -12,6 +12,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::path::Path;
 
+use digest_io::IoWrapper;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -83,9 +84,9 @@ fn digests(data: &Path) -> io::Result<BTreeMap<String, String>> {
 }
 
 fn digest(mut contents: impl Read) -> io::Result<String> {
-    let mut digest = Sha256::new();
+    let mut digest = IoWrapper(Sha256::new());
     io::copy(&mut contents, &mut digest)?;
-    Ok(format!("{:x}", digest.finalize()))
+    Ok(hex::encode(digest.0.finalize()))
 }
 
 /// Opens a backup for [`unpack`].

@@ -12,6 +12,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
+use digest_io::IoWrapper;
 use nix::sys::statvfs::{FsFlags, statvfs};
 
 use crate::{SandboxError, embedded};
@@ -162,9 +163,9 @@ pub fn build_identity() -> &'static str {
 /// longer because it reads the whole program.
 fn program_digest() -> io::Result<String> {
     use sha2::Digest;
-    let mut digest = sha2::Sha256::new();
+    let mut digest = IoWrapper(sha2::Sha256::new());
     io::copy(&mut File::open("/proc/self/exe")?, &mut digest)?;
-    Ok(format!("{:x}", digest.finalize()))
+    Ok(hex::encode(digest.0.finalize()))
 }
 
 /// Reads the build ID from the ELF note near the start of the binary.

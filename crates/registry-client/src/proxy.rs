@@ -22,7 +22,7 @@ impl Proxies {
         if except.split(',').any(|entry| entry.trim() == "*") {
             return Self::default();
         }
-        Self(Some(Arc::new(Matcher::builder().http(http).https(https).no(except).build())))
+        Self(Some(Arc::new(Matcher::builder().http(http).https(https).no(except).build_lossy())))
     }
 
     /// Reads `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`, or their lowercase forms, with the function `variable`. As in

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -34,7 +33,7 @@ impl TrustStore {
     }
 
     pub fn into_config(self) -> Result<ClientConfig, Error> {
-        let provider = Arc::new(default_provider());
+        let provider = Arc::new(tls_provider::provider());
         let verifier = known_server::judged_by(provider.clone(), move |certificate, intermediates, name, _, now| {
             self.verify_issuer(certificate, intermediates, now)?;
             verify_server_name(&ParsedCertificate::try_from(certificate)?, name)
@@ -59,7 +58,7 @@ impl TrustStore {
             return Err(CertificateError::UnknownIssuer.into());
         }
 
-        let algorithms = default_provider().signature_verification_algorithms.all;
+        let algorithms = tls_provider::provider().signature_verification_algorithms.all;
         verify_server_cert_signed_by_trust_anchor(
             &ParsedCertificate::try_from(der)?,
             &self.anchors,

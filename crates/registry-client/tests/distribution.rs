@@ -172,7 +172,7 @@ fn layer() -> Vec<u8> {
 }
 
 fn describe(media_type: &str, content: &[u8]) -> Descriptor {
-    let digest = format!("sha256:{:x}", Sha256::digest(content));
+    let digest = format!("sha256:{}", hex::encode(Sha256::digest(content)));
     Descriptor { media_type: media_type.into(), size: content.len() as u64, digest, platform: None }
 }
 

@@ -69,14 +69,17 @@ fn self_signed(edit: fn(&mut CertificateParams)) -> (Certificate, KeyPair) {
 }
 
 fn tls_registry((certificate, key): &(Certificate, KeyPair), client: Option<&Certificate>) -> String {
+    let provider = Arc::new(tls_provider::provider());
     let verifier = client.map_or_else(WebPkiClientVerifier::no_client_auth, |client| {
         let mut roots = RootCertStore::empty();
         roots.add(client.der().clone()).unwrap();
-        WebPkiClientVerifier::builder(roots.into()).build().unwrap()
+        WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build().unwrap()
     });
 
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
-    let config = ServerConfig::builder()
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
         .with_client_cert_verifier(verifier)
         .with_single_cert(vec![certificate.der().clone()], key.into());
     registry(Some(config.unwrap().into()), 0, TEA).0

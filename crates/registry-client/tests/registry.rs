@@ -73,7 +73,7 @@ fn blob(content: &[u8]) -> Descriptor {
     Descriptor {
         media_type: String::new(),
         size: content.len() as u64,
-        digest: format!("sha256:{:x}", Sha256::digest(content)),
+        digest: format!("sha256:{}", hex::encode(Sha256::digest(content))),
         platform: None,
     }
 }
@@ -145,7 +145,7 @@ async fn serve_once(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) ->
 }
 
 fn tls_acceptor(certified: rcgen::CertifiedKey<rcgen::KeyPair>) -> tokio_rustls::TlsAcceptor {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider::provider());
     let key = rustls::pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
     let config = rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let config = config.with_no_client_auth().with_single_cert(vec![certified.cert.der().clone()], key.into()).unwrap();

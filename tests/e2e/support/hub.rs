@@ -43,7 +43,7 @@ pub struct Hub {
 }
 
 fn digest(content: &[u8]) -> String {
-    format!("sha256:{:x}", Sha256::digest(content))
+    format!("sha256:{}", hex::encode(Sha256::digest(content)))
 }
 
 impl Hub {

@@ -118,7 +118,7 @@ fn delimited(file: &str, bytes: &[u8], format: &RosterFormat) -> Result<Vec<Tabl
 /// Tries each separator on the file's start, because a title above the header row may contain none, or another.
 fn guess_separator(file: &str, text: &str, format: &RosterFormat) -> u8 {
     let likely = csv::separator(text);
-    let others = [b',', b';', b'\t'].into_iter().filter(|other| *other != likely && text.as_bytes().contains(other));
+    let others = b",;\t".iter().copied().filter(|other| *other != likely && text.as_bytes().contains(other));
     let start: String = text.chars().take(HEAD_CHARS).collect();
     let score =
         |separator: &u8| find_header(&csv::read_separated(file, &start, *separator).0, format).map(|found| found.1);

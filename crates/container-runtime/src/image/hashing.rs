@@ -1,6 +1,6 @@
 //! Computes the digest of a stream while it is read.
 
-use std::io::{Read, Write};
+use std::io::Read;
 
 use sha2::{Digest, Sha256};
 
@@ -29,7 +29,7 @@ impl<R: Read> Read for Hashing<R> {
             .left
             .checked_sub(n as u64)
             .ok_or_else(|| std::io::Error::other("the layer is too large when unpacked"))?;
-        let _ = self.hash.write_all(&buf[..n]);
+        self.hash.update(&buf[..n]);
         Ok(n)
     }
 }

@@ -65,7 +65,7 @@ impl Tar {
 }
 
 pub fn digest(bytes: &[u8]) -> String {
-    format!("{:x}", Sha256::digest(bytes))
+    hex::encode(Sha256::digest(bytes))
 }
 
 pub fn gzip(bytes: &[u8]) -> Vec<u8> {

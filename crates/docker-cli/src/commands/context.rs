@@ -96,7 +96,7 @@ struct Folders {
 
 fn folders(context: &Context, name: &str) -> Folders {
     let folder = context.host().settings();
-    let sum = format!("{:x}", Sha256::digest(name));
+    let sum = hex::encode(Sha256::digest(name));
     Folders { metadata: format!("{folder}/contexts/meta/{sum}"), tls_dir: format!("{folder}/contexts/tls/{sum}") }
 }
 

@@ -340,7 +340,7 @@ fn text_or_empty(value: Option<impl ToString>) -> String {
 /// Derives a 64-digit hex ID for a container's network namespace.
 fn sandbox_id(container: &str) -> String {
     use sha2::{Digest, Sha256};
-    format!("{:x}", Sha256::digest(format!("sandbox {container}")))
+    hex::encode(Sha256::digest(format!("sandbox {container}")))
 }
 
 fn mount_point(from: &MountPoint) -> Value {

@@ -117,7 +117,7 @@ fn peer(from: &NetworkPeer) -> Value {
 
 /// Derives a stable peer name from the node ID. In Docker, each node generates a random peer name at startup.
 fn peer_name(node: NodeId) -> String {
-    format!("{:.PEER_NAME$x}", Sha256::digest(format!("peer {node}")))
+    format!("{:.PEER_NAME$}", hex::encode(Sha256::digest(format!("peer {node}"))))
 }
 
 /// Returns the `Services` field of `docker network inspect --verbose`.

@@ -227,7 +227,7 @@ fn operating_system() -> String {
 /// Derives an engine ID that is stable across restarts.
 pub(crate) fn node_identity(hostname: &str, root: &str) -> String {
     use sha2::{Digest, Sha256};
-    let hex = format!("{:.32x}", Sha256::digest(format!("{hostname}\n{root}")));
+    let hex = format!("{:.32}", hex::encode(Sha256::digest(format!("{hostname}\n{root}"))));
     format!("{}-{}-{}-{}-{}", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
 }
 

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use digest_io::IoWrapper;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use versioned_file::FileFormat;
-use walkdir::{DirEntry, WalkDir};
+use walkdir::DirEntry;
 
 /// The fingerprint of each file, by its path in the home directory.
 pub type Listing = BTreeMap<String, String>;
@@ -29,12 +30,12 @@ struct Written {
 }
 
 /// Visits everything but the node's own files and the records of what happened on it, without following links.
-pub(super) fn walk(home: &Path) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
+pub(super) fn walk(home: &Path) -> impl Iterator<Item = Result<DirEntry, walkdir::Error>> {
     let is_record = |entry: &DirEntry| {
         let name = entry.file_name().to_string_lossy();
         entry.depth() == 1 && (name.starts_with(OWN_PREFIX) || name == ".bash_history" || is_plain_bashrc(entry))
     };
-    let walk = WalkDir::new(home).follow_root_links(false).same_file_system(true).min_depth(1);
+    let walk = lab_sandbox::usage::walk(home).follow_root_links(false).same_file_system(true).min_depth(1);
     walk.into_iter().filter_entry(move |entry| !is_record(entry))
 }
 
@@ -46,14 +47,14 @@ fn is_plain_bashrc(entry: &DirEntry) -> bool {
 
 /// Returns `None` for a file that is missing, unreadable or special.
 pub(super) fn fingerprint(path: &Path) -> Option<String> {
-    let mut hash = Sha256::new();
+    let mut hash = IoWrapper(Sha256::new());
     match path.symlink_metadata().ok()?.file_type() {
         kind if kind.is_dir() => return Some(DIRECTORY.to_owned()),
-        kind if kind.is_symlink() => hash.update(format!("link to {:?}", fs::read_link(path).ok()?)),
+        kind if kind.is_symlink() => hash.0.update(format!("link to {:?}", fs::read_link(path).ok()?)),
         kind if kind.is_file() => drop(io::copy(&mut fs::File::open(path).ok()?, &mut hash).ok()?),
         _ => return None,
     }
-    Some(format!("{:x}", hash.finalize()).chars().take(FINGERPRINT_DIGITS).collect())
+    Some(hex::encode(hash.0.finalize()).chars().take(FINGERPRINT_DIGITS).collect())
 }
 
 pub(super) fn of_paths(home: &Path, paths: impl IntoIterator<Item = String>) -> Listing {

@@ -161,7 +161,7 @@ impl Merge<'_> {
             let fingerprint = fingerprint(path)?;
             Some(fingerprint == DIRECTORY || self.rules.from_book.contains(&(name, fingerprint)))
         };
-        let mut entries = walkdir::WalkDir::new(self.staging.join(name)).follow_root_links(false).into_iter();
+        let mut entries = lab_sandbox::usage::walk(self.staging.join(name)).follow_root_links(false).into_iter();
         !entries.all(|entry| entry.is_ok_and(|entry| is_from_book(entry.path()) == Some(true)))
     }
 }

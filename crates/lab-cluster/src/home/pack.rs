@@ -45,9 +45,14 @@ fn own_files(home: &Path, left_out: &mut Vec<String>) -> Vec<(PathBuf, Metadata)
 
     let mut files = Vec::new();
     for entry in listing::walk(home) {
-        match entry.and_then(|entry| Ok((name_of(entry.path()), entry.metadata()?))) {
-            Ok(file) => files.push(file),
-            Err(error) => left_out.push(omission(&name_of(error.path().unwrap_or(home)), &error.into())),
+        // The entry's own metadata has a type that `tar` doesn't accept.
+        let (name, metadata) = match entry {
+            Ok(entry) => (name_of(entry.path()), fs::symlink_metadata(entry.path())),
+            Err(error) => (name_of(error.path().unwrap_or(home)), Err(error.into())),
+        };
+        match metadata {
+            Ok(metadata) => files.push((name, metadata)),
+            Err(error) => left_out.push(omission(&name, &error)),
         }
     }
 

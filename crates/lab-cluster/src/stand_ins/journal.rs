@@ -108,7 +108,7 @@ impl Printer {
 /// Returns the ID that stands for the boot at this time.
 pub fn boot_id(boot: Timestamp) -> String {
     use sha2::Digest;
-    let mut id = format!("{:x}", sha2::Sha256::digest(boot.as_nanosecond().to_be_bytes()));
+    let mut id = hex::encode(sha2::Sha256::digest(boot.as_nanosecond().to_be_bytes()));
     id.truncate(32);
     id
 }

@@ -252,7 +252,7 @@ impl Parser {
     fn ports(&mut self, text: &str) -> Result<Vec<RangeInclusive<u16>>, UfwError> {
         if let Some((_, port, protocol)) = SERVICES.iter().find(|(name, ..)| *name == text) {
             self.implied.extend(*protocol);
-            return Ok(vec![*port..=*port]);
+            return Ok(vec![RangeInclusive::new(*port, *port)]);
         }
         let is_numeric = text.starts_with(|c: char| c.is_ascii_digit())
             && text.ends_with(|c: char| c.is_ascii_digit())

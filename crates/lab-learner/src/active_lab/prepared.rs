@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
+use digest_io::IoWrapper;
 use lab::{Lab, Step};
 use sha2::{Digest, Sha256};
 
@@ -47,10 +48,10 @@ impl Entry {
             return None;
         }
 
-        let mut key = Sha256::new();
-        key.update(format!("{} {} {} {:?} {steps:?}", build_identity(), state::privileged(), lab.id, lab.cluster));
+        let mut key = IoWrapper(Sha256::new());
+        key.0.update(format!("{} {} {} {:?} {steps:?}", build_identity(), state::privileged(), lab.id, lab.cluster));
         fixtures.map_or(Ok(()), |dir| add_files(&mut key, dir)).ok()?;
-        let key: String = format!("{:x}", key.finalize()).chars().take(32).collect();
+        let key: String = hex::encode(key.0.finalize()).chars().take(32).collect();
 
         let entry = cache_dir()?.join("prepared").join(key);
         if age(&entry) > Some(MAX_AGE) {
@@ -107,10 +108,10 @@ fn age(path: &Path) -> Option<Duration> {
     path.metadata().and_then(|metadata| metadata.modified()).ok()?.elapsed().ok()
 }
 
-fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
+fn add_files(key: &mut IoWrapper<Sha256>, dir: &Path) -> io::Result<()> {
     let entries: BTreeSet<PathBuf> = fs::read_dir(dir)?.flatten().map(|entry| entry.path()).collect();
     for path in entries {
-        key.update(format!("{:?}", path.file_name()));
+        key.0.update(format!("{:?}", path.file_name()));
         match path.symlink_metadata()? {
             metadata if metadata.is_dir() => add_files(key, &path)?,
             metadata if metadata.is_file() => drop(io::copy(&mut fs::File::open(&path)?, key)?),

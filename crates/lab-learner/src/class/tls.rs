@@ -69,7 +69,7 @@ fn digest(certificate: &CertificateDer<'_>) -> [u8; 8] {
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    Arc::new(rustls::crypto::ring::default_provider())
+    Arc::new(tls_provider::provider())
 }
 
 /// Returns a client configuration that accepts only the certificate pinned by `code`.

@@ -20,7 +20,8 @@ pub fn add(archive: &[u8], directory: &Path, suffix: &str) -> Result<(), CliErro
     let unpack = || {
         create_private(directory)?;
         home::merge(archive, directory, &Rules::new(Conflict::Keep, suffix))?;
-        let mut files = walkdir::WalkDir::new(directory).into_iter().flatten().filter(|entry| !entry.path_is_symlink());
+        let mut files =
+            lab_sandbox::usage::walk(directory).into_iter().flatten().filter(|entry| !entry.path_is_symlink());
         files.try_for_each(|entry| fs::File::open(entry.path())?.sync_all())
     };
     unpack().map_err(failed("keep a copy of your files in", directory))

@@ -5,8 +5,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use walkdir::WalkDir;
-
 use super::cache::{FileCache, Stamp};
 use super::{Chapter, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, Work, is_valid_path};
 use crate::own_files::{IMPORTED, entries};
@@ -97,20 +95,27 @@ impl Collector {
     /// Finds the files below `root`, which needn't exist. `existing` applies to the files that were found before.
     fn walk(&mut self, root: &Path, prefix: &str, existing: Conflict) {
         let name_of = |path: &Path| format!("{prefix}/{}", path.strip_prefix(root).unwrap_or(path).display());
-        let walk = WalkDir::new(root).follow_root_links(false).min_depth(1).into_iter();
+        let walk = lab_sandbox::usage::walk(root).follow_root_links(false).min_depth(1).into_iter();
 
         for entry in walk.filter_entry(|entry| IGNORED.iter().all(|name| entry.file_name() != *name)) {
-            match entry.and_then(|entry| Ok((entry.metadata()?, entry.into_path()))) {
-                Ok((metadata, _)) if metadata.is_dir() => {}
-                Ok((metadata, path)) if metadata.is_file() => {
+            let (metadata, path) = match entry {
+                Ok(entry) => (entry.path().symlink_metadata(), entry.into_path()),
+                Err(error) => {
+                    let path = error.path().unwrap_or(root).to_owned();
+                    (Err(error.into()), path)
+                }
+            };
+            match metadata {
+                Ok(metadata) if metadata.is_dir() => {}
+                Ok(metadata) if metadata.is_file() => {
                     let mut name = name_of(&path);
                     while existing == Conflict::Keep && self.found.contains_key(&name) {
                         name += IMPORTED;
                     }
                     self.found.insert(name, (Stamp::of(&metadata), path));
                 }
-                Ok((_, path)) => self.omit(&name_of(&path), &Omission::Special),
-                Err(error) => self.omit(&name_of(error.path().unwrap_or(root)), &Omission::Io(error.into())),
+                Ok(_) => self.omit(&name_of(&path), &Omission::Special),
+                Err(error) => self.omit(&name_of(&path), &Omission::Io(error)),
             }
         }
     }

@@ -130,7 +130,7 @@ fn tls_config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Start
         chain.map_err(|source| StartError::Pem { path: certificate.into(), source })?;
     let secret = PrivateKeyDer::from_pem_file(key).map_err(|source| StartError::Pem { path: key.into(), source })?;
 
-    let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+    let config = ServerConfig::builder_with_provider(tls_provider::provider().into());
     let config = config.with_safe_default_protocol_versions().map_err(StartError::Tls)?;
     let config = config.with_no_client_auth().with_single_cert(chain, secret);
     config.map(Arc::new).map_err(|source| StartError::Certificate { path: certificate.into(), source })

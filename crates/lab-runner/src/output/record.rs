@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use digest_io::IoWrapper;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use versioned_file::FileFormat;
@@ -97,13 +98,16 @@ impl Record {
 pub(super) fn fingerprint(path: &Path) -> io::Result<String> {
     let found = path.symlink_metadata()?;
     if found.is_symlink() {
-        return Ok(format!("link:{:x}", Sha256::digest(fs::read_link(path)?.as_os_str().as_encoded_bytes())));
+        return Ok(format!(
+            "link:{}",
+            hex::encode(Sha256::digest(fs::read_link(path)?.as_os_str().as_encoded_bytes()))
+        ));
     }
     if !found.is_file() {
         return Err(io::ErrorKind::InvalidInput.into());
     }
 
-    let mut digest = Sha256::new();
+    let mut digest = IoWrapper(Sha256::new());
     io::copy(&mut File::open(path)?, &mut digest)?;
-    Ok(format!("sha256:{:x}", digest.finalize()))
+    Ok(format!("sha256:{}", hex::encode(digest.0.finalize())))
 }

@@ -197,7 +197,7 @@ impl Autograder<'_> {
     /// Writes the assignment, `grade.sh` and the system's job definition, which is `template` at `path`.
     fn write_folder(&self, path: &str, template: &str, out: &OutputDir) -> Result<(), CliError> {
         let running = running_program()?;
-        let checksum = format!("{:x}  swarmlab\n", Sha256::digest(&self.program.bytes));
+        let checksum = format!("{}  swarmlab\n", hex::encode(Sha256::digest(&self.program.bytes)));
         let files =
             self.fill(&[(path, template), ("grade.sh", include_str!("ci/grade.sh")), ("swarmlab.sha256", &checksum)])?;
 

@@ -43,7 +43,7 @@ pub enum Finding {
 
 /// Tries the exercises of an edition, and returns each student's first finding by the exercise's ID.
 pub fn run(class: &Class, edition: &Edition, replayer: &Replayer<'_>, jobs: Jobs) -> BTreeMap<String, Finding> {
-    let recipient = Some(edition.student.as_str()).filter(|_| !class.assignment.choices.is_empty());
+    let recipient = (!class.assignment.choices.is_empty()).then_some(edition.student.as_str());
     let zip = archive::pack(&class.assignment.id, &class.assignment.handout(edition, recipient).0);
 
     // The parts of a teacher's own lab build on each other.

@@ -105,7 +105,7 @@ impl ReceiveBatch {
         let mut bytes = vec![0; MAX_BATCH * SLOT];
         // SAFETY: `sockaddr_in6` is plain data, for which all zeros is valid.
         let mut names: Vec<libc::sockaddr_in6> = vec![unsafe { std::mem::zeroed() }; MAX_BATCH];
-        let slots = bytes.chunks_exact_mut(SLOT);
+        let slots = bytes.as_chunks_mut::<SLOT>().0.iter_mut();
         let mut parts: Vec<_> =
             slots.map(|slot| libc::iovec { iov_base: slot.as_mut_ptr().cast(), iov_len: slot.len() }).collect();
         let names_of = names.iter_mut().map(|name| (&raw mut *name).cast());
@@ -139,7 +139,7 @@ impl ReceiveBatch {
             // at the offset of `sin6_flowinfo`.
             _ => IpAddr::from(name.sin6_flowinfo.to_ne_bytes()),
         };
-        let slot = self.bytes.chunks_exact_mut(SLOT).nth(number)?;
+        let slot = self.bytes.as_chunks_mut::<SLOT>().0.get_mut(number)?;
         Some((from, slot.get_mut(..length)?))
     }
 }

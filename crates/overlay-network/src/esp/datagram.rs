@@ -84,7 +84,7 @@ fn ipv6_header(from: Ipv6Addr, to: Ipv6Addr, payload_length: usize) -> Option<[u
 
 /// Computes the Internet checksum (RFC 1071).
 fn checksum(header: &[u8; V4]) -> u16 {
-    let words = header.chunks_exact(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1]));
+    let words = header.as_chunks().0.iter().map(|word| u32::from(u16::from_be_bytes(*word)));
     let sum: u32 = words.sum();
     let sum = (sum & 0xffff) + (sum >> 16);
     !((sum & 0xffff) + (sum >> 16)) as u16

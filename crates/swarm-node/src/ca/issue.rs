@@ -101,7 +101,7 @@ pub fn read_request(request: &[u8]) -> Result<(CertificateSigningRequestParams, 
     let failed = CaError::new("read the certificate request");
     let request = CertificateSigningRequestDer::from(request.to_vec());
     let request = CertificateSigningRequestParams::from_der(&request).map_err(|error| failed(&error))?;
-    let digest = format!("{:x}", Sha256::digest(rcgen::PublicKeyData::der_bytes(&request.public_key)));
+    let digest = hex::encode(Sha256::digest(rcgen::PublicKeyData::der_bytes(&request.public_key)));
     Ok((request, digest))
 }
 

@@ -56,7 +56,7 @@ impl CertificateFacts {
             not_before: Timestamp::from_secs(validity.not_before.timestamp()),
             not_after: Timestamp::from_secs(validity.not_after.timestamp()),
             issuer: issuer_der(certificate.issuer()),
-            public_key_digest: format!("{:x}", Sha256::digest(&certificate.public_key().subject_public_key.data)),
+            public_key_digest: hex::encode(Sha256::digest(&certificate.public_key().subject_public_key.data)),
         })
     }
 }

@@ -175,7 +175,7 @@ fn servers(roots: Arc<RootCertStore>, expiry: Arc<FirstExpiry>) -> Result<Arc<dy
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = tls_provider::provider();
     provider.signature_verification_algorithms.all = super::verified::algorithms();
     // On CPUs without AES instructions, ChaCha20 is several times faster than AES, so prefer it there, as Go's TLS
     // does. One such CPU is the emulated one on which the online book runs labs in the browser.

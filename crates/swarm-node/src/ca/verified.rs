@@ -16,7 +16,7 @@ const MAX_CACHED: usize = 4096;
 /// Returns the `ring` crate's certificate signature algorithms, each wrapped in a cache.
 pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
     static OWNED: LazyLock<Vec<CachingVerifier>> = LazyLock::new(|| {
-        let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+        let all = tls_provider::provider().signature_verification_algorithms.all;
         all.iter().map(|inner| CachingVerifier { inner: *inner, verified: Mutex::default() }).collect()
     });
     static ALL: LazyLock<Vec<&dyn SignatureVerificationAlgorithm>> =

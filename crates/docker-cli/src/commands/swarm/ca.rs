@@ -152,7 +152,7 @@ async fn watch(context: &Context, quiet: bool) -> Result {
         let progress = Progress::new(&swarm, nodes);
 
         let digest = Sha256::digest(text(&swarm, "TLSInfo.TrustRoot"));
-        screen.show(&Message::new("desired root digest", format!("sha256:{digest:x}")));
+        screen.show(&Message::new("desired root digest", format!("sha256:{}", hex::encode(digest))));
         screen.show(&Message::counted(CERTIFICATES, "", progress.certificates, progress.nodes, "nodes"));
         screen.show(&Message::counted(ROOTS, " ", progress.roots, progress.nodes, "nodes"));
 

@@ -31,7 +31,7 @@ pub fn docker_error(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
 /// Imports the image if necessary, and returns its tag.
 pub async fn import_image(docker: &Docker, parts: &Parts) -> Result<String, SandboxError> {
     let archive = image(parts).map_err(|error| docker_error("get the files for the node image", &error))?;
-    let tag = format!("{:.12x}", Sha256::digest(&archive));
+    let tag = format!("{:.12}", hex::encode(Sha256::digest(&archive)));
     if docker.inspect_image(&format!("{IMAGE}:{tag}")).await.is_err() {
         let options = CreateImageOptionsBuilder::default().from_src("-").repo(IMAGE).tag(&tag).build();
         let import = docker.create_image(Some(options), Some(body_full(archive.into())), None);

@@ -146,14 +146,14 @@ fn cache_dir() -> PathBuf {
 
 fn build() -> io::Result<Vec<u8>> {
     let layer = layer()?;
-    let diff_id = format!("sha256:{:x}", Sha256::digest(&layer));
+    let diff_id = format!("sha256:{}", hex::encode(Sha256::digest(&layer)));
     let images = builtin::exported(&diff_id).map_err(io::Error::other)?;
 
     let mut archive = tar::Builder::new(Vec::with_capacity(layer.len() + (1 << 20)));
     append(&mut archive, "layer.tar", 0o644, layer.as_slice(), layer.len())?;
     let mut manifest = Vec::new();
     for (name, config) in images {
-        let file = format!("{:x}.json", Sha256::digest(&config));
+        let file = format!("{}.json", hex::encode(Sha256::digest(&config)));
         append(&mut archive, &file, 0o644, config.as_bytes(), config.len())?;
         manifest.push(json!({ "Config": file, "RepoTags": [name], "Layers": ["layer.tar"] }));
     }

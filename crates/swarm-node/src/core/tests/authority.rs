@@ -89,7 +89,7 @@ fn acceptor(root: &Root, clients: &[&str]) -> TlsAcceptor {
     for client in clients {
         roots.add(CertificateDer::from_pem_slice(client.as_bytes()).unwrap()).unwrap();
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider::provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone()).build().unwrap();
 
     let config = rustls::ServerConfig::builder_with_provider(provider)
