@@ -58,7 +58,7 @@ fn main() -> io::Result<()> {
     let mut bytes = MARK.to_vec();
     let mut code = String::from("pub static FILES: &[(&str, usize, usize)] = &[\n");
     for file in files {
-        let name = file.strip_prefix(&here).unwrap_or(&file).to_string_lossy().replace('\\', "/");
+        let name = file.trim_prefix(&here).to_string_lossy().replace('\\', "/");
         let from = bytes.len();
         bytes.extend(fs::read(&file)?);
         let _ = writeln!(code, "    ({name:?}, {from}, {}),", bytes.len());

@@ -339,8 +339,7 @@ fn chapters_read_on_a_git_host_and_show_their_figures() {
     for (source, lab) in content.all().unwrap() {
         assert!(!source.chapter.contains("<svg") && !source.chapter.contains("{{#"), "{}", lab.id);
         let picture = content.picture(&lab.id).unwrap().unwrap();
-        let steps: Vec<&str> =
-            picture.lines().filter_map(|line| line.strip_prefix("step = \"")?.strip_suffix('"')).collect();
+        let steps: Vec<&str> = picture.lines().filter_map(|line| line.strip_circumfix("step = \"", '"')).collect();
         // A figure would give a milestone away.
         assert_eq!(steps.is_empty(), lab.id == MILESTONES, "{}", lab.id);
         assert_eq!(steps.len(), source.chapter.matches("](figures/").count(), "{}", lab.id);

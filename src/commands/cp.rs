@@ -40,7 +40,7 @@ pub fn run(args: Args) -> ExitCode {
 /// Splits `NODE:PATH`. As in `docker cp`, a local path may contain a colon after a slash.
 fn on_node(argument: &str) -> Option<(&str, &str)> {
     let (node, path) = argument.split_once(':').filter(|(node, _)| !node.contains('/'))?;
-    let path = path.strip_prefix("~/").unwrap_or(path);
+    let path = path.trim_prefix("~/");
     Some((node, if path.is_empty() || path == "~" { "." } else { path }))
 }
 

@@ -408,7 +408,7 @@ fn report(
 
 fn mark_command(args: &Args, class: &Class) -> String {
     let here = std::env::current_dir().unwrap_or_default();
-    let dir = Some(class.folder.strip_prefix(here).unwrap_or(&class.folder)).filter(|dir| dir.file_name().is_some());
+    let dir = Some(class.folder.trim_prefix(here)).filter(|dir| dir.file_name().is_some());
 
     let mut command = "swarmlab mark".to_owned();
     for (flag, path) in [("assignment", dir), ("out", args.out.as_deref())] {

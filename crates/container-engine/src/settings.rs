@@ -125,7 +125,7 @@ fn local_copy_option<'a>(driver: &str, key: &'a str) -> Result<&'a str> {
     if ["max-size", "max-file", "compress"].contains(&key) {
         return Err(unknown_option(driver, key));
     }
-    Ok(key.strip_prefix("cache-").unwrap_or(key))
+    Ok(key.trim_prefix("cache-"))
 }
 
 fn unknown_option(driver: &str, key: &str) -> Error {

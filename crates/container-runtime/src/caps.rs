@@ -149,7 +149,7 @@ fn bit_of(name: &str, field: &str) -> Result<u64> {
 
 fn number(name: &str) -> Option<usize> {
     let upper = name.to_ascii_uppercase();
-    let bare = upper.strip_prefix("CAP_").unwrap_or(&upper);
+    let bare = upper.trim_prefix("CAP_");
     ALL.iter().position(|n| *n == bare)
 }
 

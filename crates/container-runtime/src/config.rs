@@ -287,7 +287,7 @@ impl ContainerConfig {
         }
 
         if let Some(name) = &self.name {
-            let name = name.strip_prefix('/').unwrap_or(name);
+            let name = name.trim_prefix('/');
             let valid_characters = name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'_' | b'.' | b'-'));
             if name.len() < 2 || name.len() > 255 || !valid_characters || !name.as_bytes()[0].is_ascii_alphanumeric() {
                 return Err(Error::invalid(format!(

@@ -11,7 +11,7 @@ pub fn parse(text: &str) -> Result<i32> {
         return if (1..=64).contains(&n) { Ok(n) } else { Err(bad()) };
     }
     let upper = text.to_ascii_uppercase();
-    let name = upper.strip_prefix("SIG").unwrap_or(&upper);
+    let name = upper.trim_prefix("SIG");
     if let Some(rest) = name.strip_prefix("RTMIN") {
         let offset =
             if rest.is_empty() { 0 } else { rest.strip_prefix('+').and_then(|r| r.parse().ok()).ok_or_else(bad)? };

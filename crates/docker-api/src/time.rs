@@ -136,7 +136,7 @@ pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
     let excerpt = || text.chars().take(64).collect::<String>();
     let invalid = || TimeError::Duration(excerpt());
     let negative = text.starts_with('-');
-    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let mut rest = text.trim_prefix(['-', '+']);
     if rest == "0" {
         return Ok(0);
     }

@@ -229,7 +229,7 @@ fn number(rest: &str) -> Result<(Kind, usize), SyntaxError> {
 
 /// Returns the length of the number at the start of `rest`, including its sign and a signed exponent.
 fn number_len(rest: &str) -> usize {
-    let unsigned = rest.strip_prefix(['+', '-']).unwrap_or(rest);
+    let unsigned = rest.trim_prefix(['+', '-']);
     let mut after = unsigned.trim_start_matches(|c: char| c.is_ascii_alphanumeric() || c == '.' || c == '_');
     let scanned = &rest[..rest.len() - after.len()];
     if scanned.ends_with(['e', 'E'])

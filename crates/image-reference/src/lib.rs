@@ -46,7 +46,7 @@ impl ImageReference {
     /// Returns the familiar (short) name without tag or digest: `nginx`, `user/app`, `registry:5000/app`.
     pub fn familiar_name(&self) -> String {
         match self.domain.as_str() {
-            DEFAULT_DOMAIN => self.path.strip_prefix(OFFICIAL_PREFIX).unwrap_or(&self.path).to_owned(),
+            DEFAULT_DOMAIN => self.path.trim_prefix(OFFICIAL_PREFIX).to_owned(),
             _ => self.repository(),
         }
     }
@@ -139,7 +139,7 @@ fn check_domain(domain: &str) -> Result<(), ReferenceError> {
         _ => (domain, None),
     };
     let port_ok = port.is_none_or(|p| !p.is_empty() && p.bytes().all(|b| b.is_ascii_digit()));
-    let host_ok = match host.strip_prefix('[').and_then(|h| h.strip_suffix(']')) {
+    let host_ok = match host.strip_circumfix('[', ']') {
         Some(v6) => !v6.is_empty() && v6.bytes().all(|b| b.is_ascii_hexdigit() || b == b':'),
         None => host.split('.').all(is_host_label),
     };

@@ -20,7 +20,7 @@ use crate::{io_error, now};
 /// The lock that `load` shares while its layers aren't in the index yet.
 pub(crate) const LOADING: &str = "loading";
 /// How long the documents of an image are kept if it was looked up but not pulled.
-const UNPULLED_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+const UNPULLED_LIFETIME: Duration = Duration::from_hours(24);
 
 /// The result of a cleanup, in bytes of extracted files.
 #[derive(Debug, Default, Clone, Copy)]

@@ -121,7 +121,7 @@ fn save_and_record(path: &Path, text: &str, replaces: Option<&str>) -> io::Resul
 }
 
 fn resolve(path: &str) -> PathBuf {
-    let path = if path == "~" { "" } else { path.strip_prefix("~/").unwrap_or(path) };
+    let path = if path == "~" { "" } else { path.trim_prefix("~/") };
     Path::new(HOME).join(path)
 }
 

@@ -176,7 +176,7 @@ impl Resolver {
     pub fn addresses(&self, host: &str, only: Option<Kind>) -> Vec<IpAddr> {
         let wanted = |kind: Kind| only.is_none_or(|only| only == kind);
 
-        let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(host);
+        let bare = host.strip_circumfix('[', ']').unwrap_or(host);
         if let Ok(address) = bare.parse::<IpAddr>() {
             return if wanted(Kind::of(address)) { vec![address] } else { Vec::new() };
         }

@@ -177,7 +177,7 @@ impl Content {
         let mut ids: Vec<String> = match self {
             Self::Embedded if IN_PAGE => Self::Folder(LOADED_BOOK.into()).ids()?,
             Self::Embedded => {
-                let lab = |path: &str| Some(path.strip_prefix("labs/")?.strip_suffix("/lab.toml")?.to_owned());
+                let lab = |path: &str| Some(path.strip_circumfix("labs/", "/lab.toml")?.to_owned());
                 embedded::index().iter().filter_map(|(path, ..)| lab(path)).collect()
             }
             Self::Assignment(folder) => {
@@ -489,7 +489,7 @@ fn extract(prefix: &str, dest: &Path) -> Result<bool, ContentError> {
 /// Returns `path` relative to the current directory, if `path` is inside that directory.
 fn display_path(path: &Path) -> String {
     let cwd = std::env::current_dir().unwrap_or_default();
-    path.strip_prefix(&cwd).unwrap_or(path).display().to_string()
+    path.trim_prefix(&cwd).display().to_string()
 }
 
 #[cfg(test)]

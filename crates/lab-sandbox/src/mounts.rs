@@ -93,7 +93,7 @@ pub fn make_read_only(target: &Path, propagation: MsFlags) -> Result<(), Sandbox
 }
 
 pub fn below(root: &Path, absolute: &Path) -> PathBuf {
-    root.join(absolute.strip_prefix("/").unwrap_or(absolute))
+    root.join(absolute.trim_prefix("/"))
 }
 
 pub fn make_dir(path: &Path) -> Result<(), SandboxError> {

@@ -36,7 +36,7 @@ pub enum ChangeError {
 impl Command {
     /// Returns the change that this command makes, if the chapter wrote it as `edit FILE` with a diff.
     pub fn file_change(&self) -> Option<FileChange<'_>> {
-        let (path, diff) = self.line.strip_prefix(START)?.strip_suffix(CLOSE)?.split_once(OPEN)?;
+        let (path, diff) = self.line.strip_circumfix(START, CLOSE)?.split_once(OPEN)?;
         FileChange::new(path, diff)
     }
 }

@@ -154,7 +154,7 @@ fn join(
 
 /// Removes what Windows editors add to a text file: the byte order mark, and the carriage return before each line feed.
 pub fn unix_text(text: &str) -> String {
-    text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n")
+    text.trim_prefix('\u{feff}').replace("\r\n", "\n")
 }
 
 /// Returns whether a chapter contains step blocks. This doesn't need the chapter's `lab.toml`.

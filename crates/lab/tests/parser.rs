@@ -448,10 +448,8 @@ proptest! {
     #[test]
     fn the_parser_never_panics_on_a_damaged_sample(cut in 0usize..4000, len in 0usize..60, put in "\\PC{0,8}") {
         for (whole, first) in [(CHAPTER, true), (LAB, false)] {
-            let mut at = cut % whole.len();
-            while !whole.is_char_boundary(at) { at -= 1; }
-            let mut end = (at + len).min(whole.len());
-            while !whole.is_char_boundary(end) { end += 1; }
+            let at = whole.floor_char_boundary(cut % whole.len());
+            let end = whole.ceil_char_boundary(at + len);
             let damaged = format!("{}{put}{}", &whole[..at], &whole[end..]);
             let (chapter, lab) = if first { (damaged.as_str(), LAB) } else { (CHAPTER, damaged.as_str()) };
             let _ = parse("c.md", chapter, "l/lab.toml", lab);

@@ -109,7 +109,7 @@ impl Server {
     /// Returns whether a URL's authority is this server's. Either may omit the default port.
     pub(crate) fn is_at(&self, authority: &Authority) -> bool {
         let default_port = if self.plain { ":80" } else { ":443" };
-        let ours = self.authority.strip_suffix(default_port).unwrap_or(&self.authority);
+        let ours = self.authority.trim_suffix(default_port);
         let theirs = authority.as_str().strip_suffix(default_port).unwrap_or(authority.as_str());
         ours.eq_ignore_ascii_case(theirs)
     }

@@ -317,7 +317,7 @@ impl Agent {
     /// Sets the heartbeat period, clamped in case a faulty manager sends an extreme value. A period of zero would cause
     /// a busy loop, and with a period of years the managers would think that the node was down.
     fn set_period(&mut self, now: Timestamp, period: Duration) {
-        self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_secs(24 * 3600));
+        self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_hours(24));
 
         // A heartbeat that was scheduled under a longer period could come after the session's new deadline.
         if self.heartbeat.next > now.plus(self.heartbeat.period) {

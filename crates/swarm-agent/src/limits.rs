@@ -17,7 +17,7 @@ pub const MAX_ERR_BYTES: usize = 4 * 1024;
 pub(crate) fn clamp(status: &mut TaskStatus) {
     for text in [&mut status.err, &mut status.message] {
         if text.len() > MAX_ERR_BYTES {
-            let end = (0..=MAX_ERR_BYTES).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+            let end = text.floor_char_boundary(MAX_ERR_BYTES);
             text.truncate(end);
         }
     }

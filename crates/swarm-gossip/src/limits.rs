@@ -47,11 +47,7 @@ pub(crate) fn peer_is_valid(peer: &NetworkPeer) -> bool {
 
 /// Truncates `name` to [`MAX_NODE_NAME`] bytes at a character boundary.
 pub(crate) fn truncate_node_name(name: &str) -> &str {
-    let mut end = name.len().min(MAX_NODE_NAME);
-    while !name.is_char_boundary(end) {
-        end -= 1;
-    }
-    &name[..end]
+    &name[..name.floor_char_boundary(MAX_NODE_NAME)]
 }
 
 pub(crate) fn id_is_valid(id: &str) -> bool {

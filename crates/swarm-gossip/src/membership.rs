@@ -20,7 +20,7 @@ use crate::wire::{self, Body, Frame, HEADER_SIZE, MemberState, MemberStatus};
 
 /// How long a node is remembered after it was declared down. During this time, it is contacted periodically in case it
 /// has returned.
-const REMEMBER_DOWN: Duration = Duration::from_secs(24 * 3600);
+const REMEMBER_DOWN: Duration = Duration::from_hours(24);
 /// The number of times that each membership update is transmitted.
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::new(10).expect("not zero");
 /// The number of members that are asked to probe indirectly. foca also uses it as the gossip fan-out.

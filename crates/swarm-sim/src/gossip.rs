@@ -476,9 +476,7 @@ impl HostGossip {
             }
         }
 
-        while self.past.front().is_some_and(|(until, _)| now.since(*until) > HISTORY_RETENTION) {
-            self.past.pop_front();
-        }
+        while self.past.pop_front_if(|(until, _)| now.since(*until) > HISTORY_RETENTION).is_some() {}
     }
 }
 

@@ -86,7 +86,7 @@ impl Default for ClusterSpec {
             task_history_retention_limit: 5,
             raft: RaftSpec::default(),
             heartbeat_period: Duration::from_secs(5),
-            node_cert_expiry: Duration::from_secs(90 * 24 * 3600),
+            node_cert_expiry: Duration::from_hours(90 * 24),
             ca_force_rotate: 0,
             external_cas: Vec::new(),
             default_log_driver: None,

@@ -43,7 +43,7 @@ fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>
             if is_tar(&inner) {
                 tar::read(name, &inner, files, found)
             } else {
-                files.add(name, file_name.strip_suffix(".gz").unwrap_or(file_name), inner)
+                files.add(name, file_name.trim_suffix(".gz"), inner)
             }
         }
         _ if is_tar(bytes) => tar::read(name, bytes, files, found),

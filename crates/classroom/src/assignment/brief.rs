@@ -15,7 +15,7 @@ pub fn context_of(context: &str, lab: &Lab, step: &str) -> Option<String> {
     lines.find(|line| line.strip_prefix("## ").map(str::trim) == Some(step))?;
 
     let expand = |line: &str| {
-        let demo = lab.step(line.strip_prefix("{{#commands ")?.strip_suffix("}}")?)?;
+        let demo = lab.step(line.strip_circumfix("{{#commands ", "}}")?)?;
         Some(commands_of(demo))
     };
     let section = lines.take_while(|line| !line.starts_with("## "));

@@ -37,7 +37,7 @@ pub(super) fn read<T: DeserializeOwned>(path: &str, newest: u64, bytes: &[u8], r
         return Err(damaged(&format!("it is larger than {} MiB", limits::FROZEN_BYTES >> 20)));
     }
 
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let bytes = bytes.trim_prefix("\u{feff}".as_bytes());
     let Version { format_version } = serde_json::from_slice(bytes).map_err(|error| damaged(&error))?;
     if format_version > newest {
         let found = format!("a newer swarmlab wrote this file (format version {format_version})");

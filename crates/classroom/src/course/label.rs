@@ -83,7 +83,7 @@ fn brightspace(name: &str) -> Option<Label> {
 
 /// `[LATE_]anon_CODE_ATTACHMENT_FILE`, or `[LATE_]anon_CODE_text.html` for a text entry.
 fn anonymous_canvas(name: &str) -> Option<Label> {
-    let on_time = name.strip_prefix("LATE_").unwrap_or(name);
+    let on_time = name.trim_prefix("LATE_");
     let (code, rest) = on_time.strip_prefix("anon_")?.split_once('_')?;
     let file = match rest.split_once('_') {
         Some((attachment, file)) if is_number(attachment) && !file.is_empty() => file,

@@ -59,14 +59,14 @@ impl Encoder {
             "_created": time(container.created_at).to_string(),
         });
         for (name, value) in attributes {
-            fields[format!("_{}", name.strip_prefix('_').unwrap_or(&name))] = value.into();
+            fields[format!("_{}", name.trim_prefix('_'))] = value.into();
         }
         Self { format, host, tag, fields }
     }
 
     /// Returns the messages for a line. There is none for an empty line, and several for a long GELF datagram.
     pub fn encode(&self, line: &LogLine, is_stream: bool) -> Vec<Vec<u8>> {
-        let text = String::from_utf8_lossy(line.bytes.strip_suffix(b"\n").unwrap_or(&line.bytes));
+        let text = String::from_utf8_lossy(line.bytes.trim_suffix(b"\n"));
         if text.is_empty() {
             return Vec::new();
         }

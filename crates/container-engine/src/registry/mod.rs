@@ -299,7 +299,7 @@ fn failed(error: registry_client::Error) -> Error {
 
 /// Returns the first 12 digits of a digest, for display.
 pub fn short(digest: &str) -> String {
-    digest.strip_prefix("sha256:").unwrap_or(digest).chars().take(12).collect()
+    digest.trim_prefix("sha256:").chars().take(12).collect()
 }
 
 /// Runs slow file operations on a blocking thread.

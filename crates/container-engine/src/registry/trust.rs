@@ -145,7 +145,7 @@ fn add_client_certificate(server: Server, files: &[PathBuf]) -> Result<Server> {
 
 /// Parses `daemon.json`. As in Docker, it may be empty or start with a byte order mark.
 fn parse_settings(text: &[u8]) -> Result<Settings> {
-    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii_end();
+    let text = text.trim_prefix("\u{feff}".as_bytes()).trim_ascii_end();
     if text.is_empty() {
         return Ok(Settings::default());
     }

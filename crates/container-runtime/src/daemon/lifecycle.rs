@@ -347,7 +347,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Renames a container.
     pub fn rename(&self, id: &ContainerId, name: &str) -> Result<()> {
-        let name = name.strip_prefix('/').unwrap_or(name);
+        let name = name.trim_prefix('/');
         ContainerConfig { name: Some(name.to_owned()), ..Default::default() }.validate()?;
         let entry = self.entry(id)?;
 
@@ -452,7 +452,7 @@ fn available_name<K: ContainerMetadata>(
     id: &str,
 ) -> Result<String> {
     let name = match requested {
-        Some(name) => name.strip_prefix('/').unwrap_or(name).to_owned(),
+        Some(name) => name.trim_prefix('/').to_owned(),
         None => {
             let taken: BTreeSet<String> = entries.values().map(|entry| entry.record().name.clone()).collect();
             names::choose_name(&taken)?

@@ -313,7 +313,7 @@ impl<K: ContainerMetadata> Runtime<K> {
     /// Finds a container by name, ID or unique ID prefix.
     pub fn resolve(&self, name: &str) -> Result<ContainerId> {
         let missing = || Error::not_found(format!("No such container: {name}"));
-        let name = name.strip_prefix('/').unwrap_or(name);
+        let name = name.trim_prefix('/');
         if name.is_empty() {
             return Err(missing());
         }

@@ -278,7 +278,7 @@ fn find(index: &Index, name: &str) -> Result<Arc<Image>> {
         }
     }
 
-    let hex = name.strip_prefix("sha256:").unwrap_or(name);
+    let hex = name.trim_prefix("sha256:");
     if hex.is_empty() || !hex.bytes().all(|b| b.is_ascii_hexdigit()) {
         return Err(missing());
     }

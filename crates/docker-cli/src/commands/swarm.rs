@@ -115,7 +115,7 @@ fn read_pem(context: &Context, path: &str) -> std::result::Result<String, PemErr
 
 fn has_pem(text: &str) -> bool {
     let mut lines = text.lines().map(str::trim_end);
-    let label = lines.find_map(|line| line.strip_prefix("-----BEGIN ")?.strip_suffix("-----"));
+    let label = lines.find_map(|line| line.strip_circumfix("-----BEGIN ", "-----"));
     label.is_some_and(|label| lines.any(|line| line == format!("-----END {label}-----")))
 }
 

@@ -501,7 +501,7 @@ fn hosts(value: &Value) -> Value {
 }
 
 fn host_entry(name: &str, address: &str) -> String {
-    let inner = address.strip_prefix('[').and_then(|address| address.strip_suffix(']'));
+    let inner = address.strip_circumfix('[', ']');
     format!("{name}:{}", inner.filter(|inner| !inner.is_empty()).unwrap_or(address))
 }
 

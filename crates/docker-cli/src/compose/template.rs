@@ -51,7 +51,7 @@ fn expression_len(text: &str) -> usize {
     let is_name = |(at, c): (usize, char)| c == '_' || c.is_ascii_alphabetic() || (at > 0 && c.is_ascii_digit());
     let name = text.char_indices().take_while(|entry| is_name(*entry)).count();
     let after = &text[name..];
-    let modified = after.strip_prefix(':').unwrap_or(after).starts_with(['-', '?']);
+    let modified = after.trim_prefix(':').starts_with(['-', '?']);
     if name == 0 || !modified { name } else { name + after.find('}').unwrap_or(after.len()) }
 }
 

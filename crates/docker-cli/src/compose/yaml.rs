@@ -62,17 +62,11 @@ pub(crate) enum YamlError {
 /// Fails if the file is in another encoding.
 pub(crate) fn decode_text(bytes: Vec<u8>) -> Result<String, YamlError> {
     let text = match &bytes[..] {
-        [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes),
-        [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes),
+        [0xff, 0xfe, units @ ..] => String::from_utf16le(units).ok(),
+        [0xfe, 0xff, units @ ..] => String::from_utf16be(units).ok(),
         _ => String::from_utf8(bytes).ok(),
     };
     text.ok_or(YamlError::Encoding)
-}
-
-fn utf16(bytes: &[u8], read_unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else { return None };
-    let units: Vec<u16> = pairs.iter().copied().map(read_unit).collect();
-    String::from_utf16(&units).ok()
 }
 
 /// Parses the first document, which must be a mapping.
@@ -261,7 +255,7 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, Sc
 
 /// Resolves an unquoted scalar.
 fn plain(text: &str) -> Result<Value, ScalarError> {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     Ok(match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "true" | "True" | "TRUE" => true.into(),
@@ -281,7 +275,7 @@ fn number(text: &str) -> Option<Value> {
 }
 
 fn integer(text: &str) -> Option<Value> {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let (radix, digits) = match unsigned.as_bytes() {
         [b'0', b'x' | b'X', ..] => (16, &unsigned[2..]),
         [b'0', b'o' | b'O', ..] => (8, &unsigned[2..]),

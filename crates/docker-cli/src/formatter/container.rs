@@ -83,8 +83,7 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
 }
 
 fn names_column(container: &Value, trunc: bool) -> String {
-    let names: Vec<String> =
-        strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
+    let names: Vec<String> = strings(container, "Names").iter().map(|name| name.trim_prefix('/').to_owned()).collect();
     // A name that contains a slash is an alias created by another container's `--link`, not the container's own name.
     if trunc && let Some(primary) = names.iter().find(|name| !name.contains('/')).cloned() {
         return primary;

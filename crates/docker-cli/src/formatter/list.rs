@@ -59,7 +59,7 @@ fn expand_format(kind: &Kind, format: &str, quiet: bool) -> String {
 
 /// Parses a format as a template, after stripping any `table` prefix.
 pub fn parse(format: &str) -> Result<Template, String> {
-    let text = format.strip_prefix("table").unwrap_or(format).trim_matches(' ');
+    let text = format.trim_prefix("table").trim_matches(' ');
     let text = text.replace("\\t", "\t").replace("\\n", "\n");
     Template::parse(&text).map_err(|e| format!("template parsing error: {e}"))
 }

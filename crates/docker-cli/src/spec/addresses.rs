@@ -54,7 +54,7 @@ pub(crate) fn parse_extra_host(text: &str) -> Result<(String, String), AddressEr
         return Err(AddressError::HostFormat { text: text.to_owned() });
     };
 
-    let bare = address.strip_prefix('[').and_then(|a| a.strip_suffix(']')).filter(|a| !a.is_empty());
+    let bare = address.strip_circumfix('[', ']').filter(|a| !a.is_empty());
     let bare = bare.unwrap_or(address);
     // The engine replaces the special value `host-gateway` with the address of the machine that runs the container.
     if bare != "host-gateway" && bare.trim().parse::<IpAddr>().is_err() {
@@ -71,7 +71,7 @@ pub(crate) fn parse_dns_search(text: &str) -> Result<String, AddressError> {
     }
 
     let bare = domain.trim_end();
-    let bare = bare.strip_suffix('.').unwrap_or(bare);
+    let bare = bare.trim_suffix('.');
     let has_letter = domain.contains(|c: char| c.is_ascii_alphabetic());
     if !has_letter || bare.len() >= 255 || !bare.split('.').all(is_dns_label) {
         return Err(AddressError::Domain { domain: domain.to_owned() });
@@ -138,7 +138,7 @@ fn strict_subnet(text: &str) -> Option<IpNet> {
 /// Parses `--listen-addr HOST[:PORT]`. The host defaults to 0.0.0.0 and the port to 2377.
 pub(crate) fn parse_listen_address(text: &str) -> Result<String, AddressError> {
     const DEFAULT: &str = "0.0.0.0:2377";
-    let address = text.strip_prefix("tcp://").unwrap_or(text);
+    let address = text.trim_prefix("tcp://");
     if address.is_empty() {
         return Ok(DEFAULT.into());
     }

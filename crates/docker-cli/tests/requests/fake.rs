@@ -146,7 +146,7 @@ impl Engine {
 
 /// Strips the version prefix from a path, and decodes the rest.
 fn decode_path(path: &str) -> String {
-    let path = path.strip_prefix(&format!("/v{API}")).unwrap_or(path);
+    let path = path.trim_prefix(&format!("/v{API}"));
     let path = docker_api::query::Query::parse(&format!("x={}", path.replace('+', "%2B").replace('&', "%26")));
     path.ok().and_then(|query| query.get("x").map(str::to_owned)).unwrap_or_default()
 }

@@ -145,7 +145,7 @@ fn publish(command: &'static str, name: &'static str) -> impl Strategy<Value = S
     let value = prop_oneof![2 => short_port(), 1 => long_port()];
     let flag = command.rsplit(' ').next().unwrap_or("");
     proptest::collection::vec(value, 1..3).prop_map(move |values| {
-        let mut line = command.strip_suffix(flag).unwrap_or(command).to_owned();
+        let mut line = command.trim_suffix(flag).to_owned();
         for value in values {
             line.push_str(&format!("{flag} {} ", quoted(&value)));
         }
@@ -189,7 +189,7 @@ fn attach_service(command: &'static str, name: &'static str) -> impl Strategy<Va
     proptest::collection::vec(network_value(), 1..3).prop_map(move |values| {
         let flag = command.rsplit(' ').next().unwrap_or("");
         let values: String = values.iter().map(|value| format!("{flag} {} ", quoted(value))).collect();
-        format!("{}{values}{name}", command.strip_suffix(flag).unwrap_or(command))
+        format!("{}{values}{name}", command.trim_suffix(flag))
     })
 }
 

@@ -509,7 +509,7 @@ pub trait Cluster: Send + Sync {
     /// Runs a command in a node with this process's standard streams and returns its exit code. The default
     /// implementation provides no input and prints the output when the command exits.
     fn run(&self, node: &str, argv: &[String]) -> Result<i32, EngineError> {
-        let options = ExecOptions { timeout: Duration::from_secs(24 * 3600), ..ExecOptions::default() };
+        let options = ExecOptions { timeout: Duration::from_hours(24), ..ExecOptions::default() };
         let result = self.exec(node, &Command::Argv(argv.to_vec()), &options)?;
         // Ignore write errors, because the reader may have closed the pipe on purpose.
         let _ = std::io::stdout().write_all(&result.stdout);

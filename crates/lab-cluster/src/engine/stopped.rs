@@ -10,7 +10,7 @@ use lab_sandbox::disks::DiskStore;
 use lab_sandbox::{SandboxError, state};
 
 /// Docker's default for `--cert-expiry`.
-const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(90 * 24 * 3600);
+const CERTIFICATE_LIFETIME: Duration = Duration::from_hours(90 * 24);
 
 /// Whether a cluster of this name has disks and isn't running, because it was halted or lost power.
 pub fn halted(name: &str) -> Result<bool, EngineError> {

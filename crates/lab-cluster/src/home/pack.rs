@@ -41,7 +41,7 @@ pub(super) fn pack(home: &Path, out: impl Write) -> io::Result<Vec<String>> {
 /// Finds the learner's files, directories and links. Sockets and pipes have no content to keep.
 fn own_files(home: &Path, left_out: &mut Vec<String>) -> Vec<(PathBuf, Metadata)> {
     let written = listing::written(home);
-    let name_of = |path: &Path| path.strip_prefix(home).unwrap_or(path).to_owned();
+    let name_of = |path: &Path| path.trim_prefix(home).to_owned();
 
     let mut files = Vec::new();
     for entry in listing::walk(home) {

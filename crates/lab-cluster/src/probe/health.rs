@@ -23,7 +23,7 @@ const UNHEALTHY: [Route<'_>; 2] = [
 /// The timeout for one run of the command.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The longest time that a health check may take to give up on a new task.
-const MAX_DETECTION: Duration = Duration::from_secs(15 * 60);
+const MAX_DETECTION: Duration = Duration::from_mins(15);
 /// Docker's defaults, the interval in nanoseconds.
 const DEFAULT_INTERVAL: u64 = 30_000_000_000;
 const DEFAULT_RETRIES: u64 = 3;

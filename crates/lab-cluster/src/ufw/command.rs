@@ -27,7 +27,7 @@ pub fn parse(words: &[&str]) -> Result<Command, UfwError> {
         ["--force" | "-f", rest @ ..] => (true, rest),
         _ => (false, words),
     };
-    let words = words.strip_prefix(&["rule"]).unwrap_or(words);
+    let words = words.trim_prefix(&["rule"]);
     let edit = |edit, words| rule::parse(words).map(|(rule, families)| Command::Edit(edit, Box::new(rule), families));
 
     Ok(match words {

@@ -21,7 +21,7 @@ use lab_sandbox::{SandboxError, build_identity, cache_dir, state};
 const MAX_ENTRIES: usize = if lab_cluster::IN_PAGE { 4 } else { 32 };
 /// The maximum age of a usable entry. With an older snapshot, Docker would show creation times that confuse the
 /// learner.
-const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+const MAX_AGE: Duration = Duration::from_hours(7 * 24);
 
 /// The location of the cache entry for one sequence of steps. The entry may not exist yet.
 pub struct Entry(PathBuf);

@@ -94,7 +94,7 @@ impl Work {
 impl Collector {
     /// Finds the files below `root`, which needn't exist. `existing` applies to the files that were found before.
     fn walk(&mut self, root: &Path, prefix: &str, existing: Conflict) {
-        let name_of = |path: &Path| format!("{prefix}/{}", path.strip_prefix(root).unwrap_or(path).display());
+        let name_of = |path: &Path| format!("{prefix}/{}", path.trim_prefix(root).display());
         let walk = lab_sandbox::usage::walk(root).follow_root_links(false).min_depth(1).into_iter();
 
         for entry in walk.filter_entry(|entry| IGNORED.iter().all(|name| entry.file_name() != *name)) {

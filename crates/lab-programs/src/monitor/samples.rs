@@ -66,9 +66,7 @@ impl Store {
         if samples.back().is_some_and(|last| last.at >= sample.at) {
             return;
         }
-        while samples.front().is_some_and(|first| first.at < sample.at.saturating_sub(retention)) {
-            samples.pop_front();
-        }
+        while samples.pop_front_if(|first| first.at < sample.at.saturating_sub(retention)).is_some() {}
         samples.push_back(sample);
     }
 

@@ -160,7 +160,7 @@ fn read_labels<'a>(text: &'a str, labels: &mut Labels) -> Option<&'a str> {
         let (value, after_value) = quoted(after_equals.trim_start())?;
         labels.set(label.trim(), value);
         rest = after_value.trim_start();
-        rest = rest.strip_prefix(',').unwrap_or(rest).trim_start();
+        rest = rest.trim_prefix(',').trim_start();
     }
     rest.strip_prefix('}')
 }

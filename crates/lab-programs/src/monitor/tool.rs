@@ -102,7 +102,7 @@ fn take_format<'a>(args: &[&'a str]) -> (Option<&'a str>, Vec<&'a str>) {
 
 /// Runs an instant query on `server`, and returns the answer's `data`.
 fn instant(server: &str, query: &str) -> Result<Value, ToolError> {
-    let host = server.strip_prefix("http://").unwrap_or(server).trim_end_matches('/');
+    let host = server.trim_prefix("http://").trim_end_matches('/');
     let query: String = form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let target = format!("/api/v1/query?query={query}");
 

@@ -42,7 +42,7 @@ use crate::server::{self, Head, SignalError};
 /// The maximum number of concurrent connections. Each engine pulls three layers at a time and pushes five.
 const MAX_CLIENTS: usize = 256;
 /// The interval between purges of abandoned uploads.
-const PURGE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+const PURGE_INTERVAL: Duration = Duration::from_hours(24);
 /// Limits on draining a rejected request: how long to keep reading, and how many bytes to read. A client may miss the
 /// error response unless the server first reads and discards the rest of the request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);

@@ -17,7 +17,7 @@ use super::names::{Digest, Name, UploadId};
 /// recomputed from the upload's file.
 const MAX_CACHED: usize = 1000;
 /// Uploads that have been idle for this long are purged, as in Docker's registry.
-const MAX_IDLE_TIME: Duration = Duration::from_secs(7 * 24 * 3600);
+const MAX_IDLE_TIME: Duration = Duration::from_hours(7 * 24);
 
 /// The hash state and length of the data received so far.
 #[derive(Clone)]

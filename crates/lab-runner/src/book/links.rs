@@ -50,7 +50,7 @@ fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -
             read_pages(root, &path, pages)?;
         } else if path.extension().is_some_and(|e| e == "html") {
             // This also reads `toc.html`, which contains the same links as the sidebar of every page.
-            let name = path.strip_prefix(root).unwrap_or(&path).to_owned();
+            let name = path.trim_prefix(root).to_owned();
             pages.insert(name, read_page(&fs::read_to_string(&path)?));
         }
     }

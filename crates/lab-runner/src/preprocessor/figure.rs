@@ -44,7 +44,7 @@ fn figure(quote: &str, directory: &Path, content: &Content) -> Option<String> {
 
 /// Returns the step of a figure that `swarmlab record` has drawn, and what it highlights, as JSON.
 fn recorded<'p>(path: &'p str, content: &Content) -> Option<(&'p str, String)> {
-    let (lab, step) = path.strip_prefix("figures/")?.strip_suffix(".svg")?.split_once('/')?;
+    let (lab, step) = path.strip_circumfix("figures/", ".svg")?.split_once('/')?;
     let picture: toml::Table = content.picture(lab).ok()??.parse().ok()?;
     let mut figures = picture.get("figure")?.as_array()?.iter();
     let figure = figures.find(|figure| figure.get("step").and_then(toml::Value::as_str) == Some(step))?;

@@ -48,7 +48,7 @@ pub(super) fn splice(text: &str, mut replacements: Vec<(Range<usize>, String)>) 
 
 /// Returns the Markdown of a block quote, on one line.
 pub(super) fn unquoted(quote: &str) -> String {
-    quote.lines().map(|line| line.strip_prefix('>').unwrap_or(line).trim()).collect::<Vec<_>>().join(" ")
+    quote.lines().map(|line| line.trim_prefix('>').trim()).collect::<Vec<_>>().join(" ")
 }
 
 /// Renders one step of the chapter `text`, with `label` in front of its title.

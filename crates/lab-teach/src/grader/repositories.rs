@@ -137,7 +137,7 @@ fn clone(git: &Git<'_>, url: &str) -> Result<(), FetchError> {
 
 /// Returns whether a clone failed because the repository doesn't exist. Git has one exit code for all failures.
 fn is_absent(url: &str, message: &str) -> bool {
-    let path = url.strip_prefix("file://").unwrap_or(url);
+    let path = url.trim_prefix("file://");
     if path.starts_with('/') {
         return [path, &format!("{path}.git")].iter().all(|path| matches!(fs::exists(path), Ok(false)));
     }

@@ -136,7 +136,7 @@ fn type_in_terminal(app: &AppState, entry: &str, node: &str, line: &str) -> Opti
     };
 
     let run = Run::of(&finished.output, Some(finished.code));
-    let text = run.text.strip_suffix(&format!("{node}$")).unwrap_or(&run.text).trim_end().to_owned();
+    let text = run.text.trim_suffix(&format!("{node}$")).trim_end().to_owned();
     Some(Run { text, typed: true, stopped: finished.stopped, ..run })
 }
 

@@ -35,18 +35,14 @@ pub(super) fn object(bytes: &[u8]) -> Checked<Map<String, Value>> {
 
 /// Decodes UTF-8, or whichever encoding a byte order mark names.
 fn decode(bytes: &[u8]) -> Checked<String> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.chunks(2).map(|pair| pair.try_into().map_or(0xfffd, unit)).collect();
-        Ok(String::from_utf16_lossy(&units))
-    };
     let invalid = |error: std::str::Utf8Error| {
         let offset = error.valid_up_to();
         Mistake::Form(format!("failed to decode configuration JSON at offset {offset}: encoding: invalid UTF-8"))
     };
 
     match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => Ok(String::from_utf16le_lossy(rest)),
+        [0xfe, 0xff, rest @ ..] => Ok(String::from_utf16be_lossy(rest)),
         [0xef, 0xbb, 0xbf, rest @ ..] | rest => std::str::from_utf8(rest).map(str::to_owned).map_err(invalid),
     }
 }

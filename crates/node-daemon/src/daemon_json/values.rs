@@ -178,7 +178,7 @@ fn dns_server(text: &str) -> Checked<&str> {
 fn search_domain(text: &str) -> Checked<&str> {
     let domain = text.trim_matches(' ');
     let has_letter = domain.contains(|c: char| c.is_ascii_alphabetic());
-    if domain == "." || (has_letter && is_hostname(domain.strip_suffix('.').unwrap_or(domain))) {
+    if domain == "." || (has_letter && is_hostname(domain.trim_suffix('.'))) {
         return Ok(domain);
     }
     Err(Mistake::Value(format!("{domain} is not a valid domain")))

@@ -176,7 +176,7 @@ fn arpa_address(name: &Name) -> Option<IpAddr> {
 /// Encodes a name in wire format. Returns `None` if a label is empty or over 63 bytes, or the name is over 255 bytes.
 fn wire_name(text: &str) -> Option<Vec<u8>> {
     let mut wire = Vec::with_capacity(text.len() + 2);
-    for label in text.strip_suffix('.').unwrap_or(text).split('.') {
+    for label in text.trim_suffix('.').split('.') {
         wire.push(u8::try_from(label.len()).ok().filter(|length| (1..=63).contains(length))?);
         wire.extend(label.as_bytes());
     }

@@ -53,7 +53,7 @@ impl Names {
         let mut table = Table::default();
         for entry in entries {
             for name in &entry.names {
-                let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
+                let name = name.trim_suffix('.').to_ascii_lowercase();
                 let known = table.addresses.entry(name).or_default();
                 for address in &entry.addresses {
                     if !known.contains(address) {

@@ -15,10 +15,10 @@ const MIN_CERT_EXPIRY: Duration = Duration::from_secs(3600);
 
 /// How long the ID of a removed node stays on the revocation list after the node's certificate expires, to allow for
 /// clock skew.
-const REVOKED_GRACE: Duration = Duration::from_secs(7 * 24 * 3600);
+const REVOKED_GRACE: Duration = Duration::from_hours(7 * 24);
 
 /// The maximum heartbeat period. A larger value is almost certainly a mistake in the unit.
-const MAX_HEARTBEAT: Duration = Duration::from_secs(24 * 3600);
+const MAX_HEARTBEAT: Duration = Duration::from_hours(24);
 
 /// Returns the cluster object with its keys redacted. Join tokens aren't redacted, because users can ask a manager to
 /// show them.

@@ -44,7 +44,7 @@ const SILENT_PERIODS: u32 = 3;
 const UNKNOWN_PERIODS: u32 = 2 * SILENT_PERIODS;
 /// How long a node must be down before its tasks are orphaned. A day gives the operator time to fix the machine. Until
 /// then the tasks may still be running, so their volumes and addresses aren't reused.
-const ORPHAN_AFTER: Duration = Duration::from_secs(24 * 3600);
+const ORPHAN_AFTER: Duration = Duration::from_hours(24);
 
 /// The identity of an agent, as established by its certificate and connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

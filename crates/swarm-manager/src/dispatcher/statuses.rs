@@ -87,7 +87,7 @@ fn clamp(status: &mut TaskStatus) {
 
 fn shorten(text: &mut String, limit: usize) {
     if text.len() > limit {
-        let end = (0..=limit).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
+        let end = text.floor_char_boundary(limit);
         text.truncate(end);
     }
 }

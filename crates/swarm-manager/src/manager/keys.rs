@@ -24,7 +24,7 @@ pub const KEY_BYTES: usize = 16;
 const KEYS_PER_SUBSYSTEM: usize = 3;
 
 /// The interval between network key rotations, counted from the time that the current leader was elected.
-pub const KEY_ROTATION: Duration = Duration::from_secs(12 * 3600);
+pub const KEY_ROTATION: Duration = Duration::from_hours(12);
 
 /// Generates the keys for a new swarm. `draw` must return cryptographically random bytes. Returns `None` if `draw`
 /// fails.

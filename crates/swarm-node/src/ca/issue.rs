@@ -16,7 +16,7 @@ use super::tls::{pem_certificate, root_digest, root_public_key};
 use super::{CaError, CertificateFacts, role_name};
 
 /// The lifetime of a root certificate: 20 years, as in SwarmKit.
-pub(super) const ROOT_EXPIRY: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
+pub(super) const ROOT_EXPIRY: Duration = Duration::from_hours(20 * 365 * 24);
 
 /// How far certificates are backdated, to allow for nodes whose clocks are behind.
 const BACKDATE: Duration = Duration::from_secs(3600);

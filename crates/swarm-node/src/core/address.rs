@@ -121,7 +121,7 @@ fn split(text: &str, default_port: u16) -> Result<(String, u16), NodeError> {
     if let Ok(addr) = text.parse::<SocketAddr>() {
         return Ok((addr.ip().to_string(), addr.port()));
     }
-    let bare = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
+    let bare = text.strip_circumfix('[', ']').unwrap_or(text);
     if bare.parse::<IpAddr>().is_ok() {
         return Ok((bare.to_owned(), default_port));
     }

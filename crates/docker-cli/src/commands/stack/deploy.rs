@@ -125,7 +125,7 @@ async fn prune(context: &Context, stack: &str, file: &File) -> Result {
     let existing = list_in_stack(context, stack, "/services").await?;
     let obsolete = existing.into_iter().filter(|service| {
         let name = text(service, "Spec.Name");
-        !file.services.contains_key(name.strip_prefix(&prefix).unwrap_or(name))
+        !file.services.contains_key(name.trim_prefix(&prefix))
     });
     super::rm::remove_services(context, obsolete.collect()).await;
     Ok(())

@@ -129,7 +129,7 @@ fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
     let mut links = parts.links.clone();
     links.sort();
     for (name, target) in links {
-        let name = name.strip_prefix("/").unwrap_or(&name);
+        let name = name.trim_prefix("/");
         archive.append_link(&mut header(tar::EntryType::Symlink, 0o777), name, target)?;
     }
     archive.into_inner()

@@ -206,7 +206,7 @@ fn append_programs(tar: &mut tar::Builder<Vec<u8>>, mut added_paths: BTreeSet<Pa
     files.push((PathBuf::from(builtin::EXE), PathBuf::from("/proc/self/exe")));
 
     for (inside, outside) in files {
-        let inside = inside.strip_prefix("/").unwrap_or(&inside).to_path_buf();
+        let inside = inside.trim_prefix("/").to_path_buf();
         let mut parents: Vec<&Path> = inside.ancestors().skip(1).filter(|p| !p.as_os_str().is_empty()).collect();
         parents.reverse();
         for parent in parents {

@@ -100,7 +100,7 @@ impl Download {
     /// Adds this download, which was opened at `path`, to the gradebook. Doing so again changes nothing.
     pub fn record(&self, path: &Path, class: &Class, store: &Store, previous: &Previous) -> Result<(), CliError> {
         let path = resolve(path);
-        let source = path.strip_prefix(resolve(&class.folder)).unwrap_or(&path).display().to_string();
+        let source = path.trim_prefix(resolve(&class.folder)).display().to_string();
         let earlier = all(store, class)?;
 
         let mut exports = Vec::new();
