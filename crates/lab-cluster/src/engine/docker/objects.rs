@@ -8,8 +8,8 @@ use futures_util::{StreamExt, TryStreamExt, future};
 use sha2::{Digest, Sha256};
 use testcontainers::bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use testcontainers::bollard::query_parameters::{
-    CreateImageOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
-    WaitContainerOptionsBuilder,
+    CreateImageOptionsBuilder, InspectImageOptions, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
+    RemoveContainerOptionsBuilder, WaitContainerOptionsBuilder,
 };
 use testcontainers::bollard::{Docker, body_full, errors::Error};
 
@@ -32,7 +32,7 @@ pub fn docker_error(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
 pub async fn import_image(docker: &Docker, parts: &Parts) -> Result<String, SandboxError> {
     let archive = image(parts).map_err(|error| docker_error("get the files for the node image", &error))?;
     let tag = format!("{:.12}", hex::encode(Sha256::digest(&archive)));
-    if docker.inspect_image(&format!("{IMAGE}:{tag}")).await.is_err() {
+    if docker.inspect_image(&format!("{IMAGE}:{tag}"), None::<InspectImageOptions>).await.is_err() {
         let options = CreateImageOptionsBuilder::default().from_src("-").repo(IMAGE).tag(&tag).build();
         let import = docker.create_image(Some(options), Some(body_full(archive.into())), None);
         import.try_collect::<Vec<_>>().await.map_err(|error| docker_error("import the node image", &error))?;
