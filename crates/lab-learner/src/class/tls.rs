@@ -31,7 +31,7 @@ pub struct Identity {
 impl Identity {
     /// Generates a key and a self-signed certificate.
     pub fn create() -> Result<Self, rcgen::Error> {
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let mut params = CertificateParams::new(vec!["class.swarmlab.internal".to_owned()])?;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, "a class of swarmlab");

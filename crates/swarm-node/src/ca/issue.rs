@@ -34,7 +34,7 @@ impl Root {
     /// Generates a self-signed root CA certificate and its key.
     pub fn create(now: Timestamp) -> Result<Self, CaError> {
         let failed = CaError::new("create the swarm's root certificate");
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         let certificate = root_params(now)?.self_signed(&key).map_err(|error| failed(&error))?;
         Ok(Self { certificate: certificate.pem(), key: SecretString(key.serialize_pem()) })
     }
@@ -78,7 +78,7 @@ impl NewKey {
     /// contents.
     pub fn create() -> Result<Self, CaError> {
         let failed = CaError::new("generate the node's key");
-        let key = KeyPair::generate().map_err(|error| failed(&error))?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(|error| failed(&error))?;
         Ok(Self { request: Self::signed_request(&key)?, key: SecretString(key.serialize_pem()) })
     }
 

@@ -268,3 +268,11 @@ fn a_joining_node_accepts_only_a_manager_of_the_tokens_root() {
     let cross_signed = root.re_sign(&other.certificate).unwrap();
     assert!(join(presenting(&cross_signed)).is_some(), "a node can join during a rotation");
 }
+
+#[test]
+fn keys_use_the_same_curve_as_dockers() {
+    let root = Root::create(swarm_types::Timestamp::from_nanos(1_800_000_000_000_000_000)).unwrap();
+    for key in [root.key, NewKey::create().unwrap().key] {
+        assert_eq!(rcgen::KeyPair::from_pem(&key.0).unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
+}
