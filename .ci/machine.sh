@@ -22,7 +22,7 @@ machine() {
     install -m 755 "$cache/docker-${tools##*/}"/bin/docker-{buildx,compose} "$tools"
     install -m 755 "$cache/tools-${tools##*/}"/bin/{actionlint,docker,cargo-deny,shellcheck} "$tools"
   fi
-  rustup target add wasm32-unknown-unknown i686-unknown-linux-musl x86_64-apple-darwin x86_64-pc-windows-gnu >/dev/null 2>&1 || true
+  rustup target add wasm32-unknown-unknown x86_64-apple-darwin x86_64-pc-windows-gnu >/dev/null 2>&1 || true
   install_npm_packages
   id "$user" >/dev/null 2>&1 || useradd -m "$user"
   # Installing Docker may have started it.

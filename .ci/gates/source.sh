@@ -37,8 +37,9 @@ wasm() { cargo check --quiet --target wasm32-unknown-unknown "${pure_crates[@]/#
 
 # The program for the machine in the book's pages, of 32 bits and another C library: only whether it compiles, so no C compiler is asked.
 compiles_for_32_bits() {
-  CC_i686_unknown_linux_musl=true AR_i686_unknown_linux_musl=true \
-    cargo check --quiet --target i686-unknown-linux-musl --bin swarmlab
+  rustup --quiet component add rust-src
+  CC_i686_unknown_linux_musl=true AR_i686_unknown_linux_musl=true RUSTC_BOOTSTRAP=1 \
+    cargo check --quiet --target i686-unknown-linux-musl --bin swarmlab -Zbuild-std
 }
 
 # A build for another operating system stops with our explanation, and with no other error. No C compiler is involved.
