@@ -130,7 +130,10 @@ impl Registry {
     /// Starts a registry with TLS and no authentication, or with plain HTTP and tokens.
     fn start(is_tls: bool) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        // The key also signs tokens, with ES256.
+        let signing_key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        let cert = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().self_signed(&signing_key).unwrap();
+        let identity = Identity { cert, signing_key };
         let trust = Trust { roots: vec![identity.cert.pem().into_bytes()], plain: !is_tls };
         std::fs::write(dir.path().join("cert.pem"), identity.cert.pem()).unwrap();
         std::fs::write(dir.path().join("key.pem"), identity.signing_key.serialize_pem()).unwrap();
