@@ -7,7 +7,7 @@ use crate::overlay_lab;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use kernel::{Server, ask, in_namespaces, is_silent, ping, tcp_echo, within};
@@ -152,6 +152,52 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
 
             // Restore the remote backend for the next round.
             node1.driver.set_peers(NETWORK, &peers_on_node2).await.unwrap();
+        }
+    });
+}
+
+/// Opens a UDP socket on `port` in a namespace. Port 0 lets the kernel choose.
+fn udp_socket(namespace: &std::path::Path, port: u16) -> UdpSocket {
+    let socket = within(namespace, || UdpSocket::bind(("0.0.0.0", port)).unwrap());
+    socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+    socket
+}
+
+#[test]
+fn a_draining_task_still_answers_datagrams_and_its_flows_move_once_it_is_gone() {
+    in_namespaces(async || {
+        let lab = Lab::new().await;
+        let ([mut node1, mut node2], [task1, task2]) = connected_nodes(&lab).await;
+        let client_place = Place { number: 7, node: 1 };
+        let client = node1.run(NETWORK, &client_place).await;
+        let peers_on_node2 =
+            exchange_peers([&mut node1, &mut node2], &peers([&PLACE1, &client_place]), &peers([&PLACE2])).await;
+        let local = (&PLACE1, udp_socket(&task1.namespace(), 53));
+        let remote = (&PLACE2, udp_socket(&task2.namespace(), 53));
+
+        for ((place, backend), (next_place, next_backend)) in [(&remote, &local), (&local, &remote)] {
+            node1.driver.update(NETWORK, &peers_on_node2, &[service(&[place.v4()], vec![])]).await.unwrap();
+            let asking = udp_socket(&client.namespace(), 0);
+            asking.connect((VIRTUAL, 53)).unwrap();
+            asking.send(b"?").unwrap();
+            let (_, asker) = backend.recv_from(&mut [0]).unwrap();
+
+            // The backend leaves the load balancer between the request and its answer.
+            let replaced = [service(&[next_place.v4()], vec![])];
+            node1.driver.update(NETWORK, &peers_on_node2, &replaced).await.unwrap();
+            backend.send_to(b"!", asker).unwrap();
+            asking.recv(&mut [0]).expect("the draining backend's answer should arrive");
+
+            // Once the backend leaves the network too, the same socket reaches its replacement.
+            let mut remaining = peers_on_node2.clone();
+            if place.node == client_place.node {
+                node1.driver.detach(NETWORK, &place.port(task1.pid()).endpoint).await.unwrap();
+            } else {
+                remaining.remove(&place.peer());
+            }
+            node1.driver.update(NETWORK, &remaining, &replaced).await.unwrap();
+            asking.send(b"?").unwrap();
+            next_backend.recv(&mut [0]).expect("the flow should move to the remaining backend");
         }
     });
 }

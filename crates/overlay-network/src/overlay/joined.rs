@@ -172,27 +172,34 @@ impl Joined {
         let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.context())?;
 
         if changed && !before.is_some_and(|before| only_adds_backends(&before, &rules)) {
-            let connected = self.namespace.flush_stale_backends(&rules).map_err(self.context())?;
+            let serving = self.serving();
+            let draining = &self.backends - &serving;
+            let connected = self.namespace.flush_stale_backends(&rules, &draining).map_err(self.context())?;
+
             // Stop tracking backends that have no connections and no longer belong to any service, because they can't
             // get new connections.
-            let serves = |backend| rules.services.iter().any(|service| service.backends.contains(&backend));
-            self.backends.retain(|backend| connected.contains(backend) || serves(*backend));
+            self.backends.retain(|backend| connected.contains(backend) || serving.contains(backend));
         }
         self.applied = Some(rules);
         Ok(())
     }
 
-    /// Deletes the conntrack entries of backends that no longer exist, so that clients get a connection reset instead
-    /// of a timeout. A backend that has left the load balancer but still exists keeps its connections.
+    /// Returns the backends that get new connections.
+    fn serving(&self) -> BTreeSet<IpAddr> {
+        self.desired.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect()
+    }
+
+    /// Deletes the conntrack entries of backends that no longer exist, so that a connection is reset instead of timing
+    /// out, and a UDP flow is balanced again. A backend that has left the load balancer but still exists keeps both.
     pub async fn flush_removed_backends(&mut self) -> Result<(), NetError> {
-        let serving: BTreeSet<IpAddr> =
-            self.desired.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect();
+        let serving = self.serving();
         let peers = self.desired.peers.iter().flatten().flat_map(|peer| peer.addresses.iter().copied());
         let ports = self.desired.ports.values().flat_map(|port| &port.addresses).map(|cidr| cidr.address);
         let current: BTreeSet<IpAddr> = peers.chain(ports).chain(serving.iter().copied()).collect();
         let gone: BTreeSet<IpAddr> = self.backends.difference(&current).copied().collect();
 
-        self.namespace.flush_backends(&[Protocol::Tcp, Protocol::Sctp], &gone).await.map_err(self.context())?;
+        let protocols = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
+        self.namespace.flush_backends(&protocols, &gone).await.map_err(self.context())?;
         self.backends.retain(|backend| !gone.contains(backend));
         self.backends.extend(serving);
         Ok(())

@@ -217,7 +217,7 @@ impl OverlayDriver {
     /// load-balanced.
     ///
     /// Call [`set_peers`](Self::set_peers) first, because this method uses the peers to decide which former backends no
-    /// longer exist. Connections to those backends are reset on their next packet.
+    /// longer exist. Connections to those backends are reset on their next packet, and UDP flows move to another backend.
     pub async fn set_services(&mut self, network: &str, services: &[VirtualService]) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
         joined.desired.services = Some(services.to_vec());

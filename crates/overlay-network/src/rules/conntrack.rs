@@ -2,7 +2,8 @@
 //!
 //! NAT rules only see the first packet of a flow, and later packets follow the flow's conntrack entry. That works for
 //! TCP, where connections end. A UDP flow only ends when it goes idle, so a busy client would keep sending to a backend
-//! that is gone.
+//! that is gone. But an answer also needs its request's entry, so a backend that is only draining keeps its flows, as
+//! in Docker.
 //!
 //! To list one namespace's entries, the kernel locks every bucket of the machine-wide table in turn. That takes tens of
 //! milliseconds even if there are few entries, so this module lists the entries as rarely as possible. A filter
@@ -140,15 +141,19 @@ impl NetNamespace {
         self.forget(&open, protocols, |flow| flow.is_translated() && backends.contains(&flow.translated.0))
     }
 
-    /// Deletes the conntrack entries of UDP flows that `rules` would send to a different destination. Returns the
-    /// backends that still have connections.
-    pub(crate) fn flush_stale_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
+    /// Deletes the conntrack entries of UDP flows that `rules` would send to a different destination, except those to
+    /// `draining` backends. Returns the backends that had connections or flows.
+    pub(crate) fn flush_stale_backends(
+        &self,
+        rules: &OverlayRules,
+        draining: &BTreeSet<IpAddr>,
+    ) -> Result<BTreeSet<IpAddr>, NetError> {
         // List only the IP versions (IPv4, IPv6) for which the load balancer has an address, because NAT can't apply to
         // other flows.
         let open = self.open_connections(rules.load_balancer.iter().copied())?;
-        self.forget(&open, &[Protocol::Udp], |flow| flow.is_stale_in_overlay(rules))?;
-        let connected = open.iter().filter(|one| one.protocol != protocol_number(Protocol::Udp));
-        Ok(connected.map(|one| Flow::of(one).translated.0).collect())
+        let is_stale = |flow: &Flow| flow.is_stale_in_overlay(rules) && !draining.contains(&flow.translated.0);
+        self.forget(&open, &[Protocol::Udp], is_stale)?;
+        Ok(open.iter().map(|one| Flow::of(one).translated.0).collect())
     }
 
     pub(super) fn flush_stale_ports(&self, rules: &NodeRules) -> Result<usize, NetError> {

@@ -17,6 +17,7 @@
 //! So we create the new table under a temporary name, then replace the real table, and finally delete the temporary
 //! one. During each transaction, one complete table stays unchanged.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::path::Path;
 use std::sync::PoisonError;
@@ -49,11 +50,22 @@ impl NetNamespace {
     /// Replaces the rules of an overlay's namespace. Returns whether they changed.
     ///
     /// After a change, UDP flows to removed backends are deleted from conntrack. They would otherwise persist as long
-    /// as the client keeps sending.
+    /// as the client keeps sending. An answer that such a backend hasn't sent yet is lost, unless you use
+    /// [`Self::apply_overlay_rules_draining`].
     pub async fn apply_overlay_rules(&self, rules: &OverlayRules) -> Result<bool, NetError> {
+        self.apply_overlay_rules_draining(rules, &BTreeSet::new()).await
+    }
+
+    /// Like [`Self::apply_overlay_rules`], but the `draining` backends keep their UDP flows, as all backends keep their
+    /// TCP connections. Once one is gone, delete its flows with [`Self::flush_udp_conntrack`].
+    pub async fn apply_overlay_rules_draining(
+        &self,
+        rules: &OverlayRules,
+        draining: &BTreeSet<IpAddr>,
+    ) -> Result<bool, NetError> {
         let changed = self.replace_overlay_rules(rules).await?;
         if changed {
-            self.flush_stale_backends(rules)?;
+            self.flush_stale_backends(rules, draining)?;
         }
         Ok(changed)
     }

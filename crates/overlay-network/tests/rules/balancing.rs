@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use overlay_network::NetNamespace;
 use overlay_network::rules::{OverlayRules, Protocol};
 
 use super::namespaces::{SILENCE_TIMEOUT, TIMEOUT, ask, in_namespaces};
@@ -181,6 +182,12 @@ fn no_connection_fails_while_the_rules_are_replaced() {
         let net = Overlay::new(4);
         net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
 
+        // Backend 3 comes and goes. Its container stays, so a node would let it drain.
+        let draining = BTreeSet::from(FAMILIES.map(|v4| address(v4, 3)));
+        let apply = async |namespace: &NetNamespace, rules: OverlayRules| {
+            assert!(namespace.apply_overlay_rules_draining(&rules, &draining).await.unwrap());
+        };
+
         // One thread connects continuously, while this one replaces the rules.
         let done = AtomicBool::new(false);
         let made = std::thread::scope(|scope| {
@@ -198,7 +205,7 @@ fn no_connection_fails_while_the_rules_are_replaced() {
 
             for round in 0..200 {
                 let backends: &[usize] = if round % 2 == 0 { &[1, 2] } else { &[1, 2, 3] };
-                assert!(net.balancer.overlay(&rules(vec![service(0, backends)])));
+                net.balancer.with(async |namespace| apply(&namespace, rules(vec![service(0, backends)])).await);
             }
 
             // A handle that is kept edits the table instead. Another service comes and goes meanwhile.
@@ -206,8 +213,7 @@ fn no_connection_fails_while_the_rules_are_replaced() {
                 for round in 0..60 {
                     let backends: &[usize] = if round % 2 == 0 { &[1, 2] } else { &[1, 2, 3] };
                     let other: &[usize] = if round % 3 == 0 { &[] } else { &[1] };
-                    let rules = rules(vec![service(0, backends), service(1, other)]);
-                    assert!(namespace.apply_overlay_rules(&rules).await.unwrap());
+                    apply(&namespace, rules(vec![service(0, backends), service(1, other)])).await;
                 }
             });
             done.store(true, Ordering::Relaxed);
