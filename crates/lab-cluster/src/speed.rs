@@ -9,7 +9,7 @@ pub const MAX_STRETCH: u32 = 10;
 /// The environment variable that replaces the measurement.
 const OVERRIDE: &str = "SWARMLAB_SLOWDOWN";
 /// How long the unit of work takes on the slowest machine for which the labs' timeouts are written. That is about four
-/// times as long as on the machine of `docs/performance.md`.
+/// times as long as on a fast server CPU.
 const REFERENCE: Duration = Duration::from_micros(16);
 /// How long a measurement takes. It spans several time slices, so that it includes waiting for a CPU.
 const WINDOW: Duration = Duration::from_millis(30);

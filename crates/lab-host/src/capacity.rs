@@ -5,7 +5,7 @@ use lab_runner::worker_pool::cpu_count;
 
 /// The memory to allow for one student, in bytes. docs/performance.md has the measurement.
 const MEMORY_PER_LAB: u64 = 128 << 20;
-/// The students that one CPU serves without a delay that they notice, from the same measurement. It held 30, but not 40.
+/// The students that one CPU serves without a delay that they notice, from the same measurement. It held 25, but not 30.
 const LABS_PER_CPU: usize = 25;
 
 /// Returns why this process can't host a class, with the remedy, or `None` if it can.

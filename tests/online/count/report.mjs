@@ -77,7 +77,7 @@ function rank(samples, keysOf) {
 
 /**
  * @param {Sample} sample
- * @returns {string} Its row in the table of docs/performance.md.
+ * @returns {string} Its layer in the profile.
  */
 function layerOf({ process, user, kernel }) {
   const layers = Object.entries({
