@@ -63,7 +63,7 @@ fn sh(c: &Cluster, flags: &str, script: &str) -> String {
 fn each_node_has_a_volume_of_its_own_for_the_same_service() {
     needs!(Namespaces);
     let c = Cluster::one(1, 1);
-    c.ok("manager1 service create -q --name store --constraint node.hostname==worker1 \
+    c.ok("manager1 service create -q --name store --stop-grace-period 1s --constraint node.hostname==worker1 \
          --mount type=volume,source=data,target=/srv --mount type=tmpfs,target=/scratch,tmpfs-size=1m,tmpfs-mode=700 \
          swarmlab/tools:1.0 sleep 1000");
 
@@ -118,7 +118,7 @@ fn tmpfs_volume_lasts_while_a_container_uses_it(c: &Cluster) {
 fn bind_volume_shares_a_directory_of_the_node(c: &Cluster) {
     c.user.sh("manager1", "mkdir /root/own && echo kept > /root/own/f");
     c.ok("manager1 service create -q --name store --mount type=volume,source=own,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/root/own \
-         swarmlab/tools:1.0 sh -c 'cat /x/f > /x/g; exec sleep 1000'");
+         --stop-grace-period 1s swarmlab/tools:1.0 sh -c 'cat /x/f > /x/g; exec sleep 1000'");
     assert_eq!(run_with_volume(c, "own", "cat /x/g").out, "kept\n");
 
     c.ok("manager1 service rm store");
