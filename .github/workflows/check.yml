@@ -37,5 +37,6 @@ jobs:
       - run: cargo test --locked --no-fail-fast
         env:
           SWARMLAB_OFFLINE: 1
+          SWARMLAB_LONG_TESTS: 1
           # Skipping for any other reason, such as forbidden namespaces, fails the job.
           SWARMLAB_ALLOWED_SKIPS: root,docker-28,docker-29,docker-buildx,docker-compose,dockerd,chromium,ipv6,nft,slirp4netns,tun

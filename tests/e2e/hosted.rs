@@ -4,7 +4,7 @@
 /// Skips the test unless this machine can host a class.
 macro_rules! needs_host {
     ($($more:tt)*) => {
-        needs!(Root, Cgroups, LoopDevices, Program("mke2fs") $($more)*);
+        needs!(Root, Cgroups, LoopDevices, Program("mke2fs") $($more)*, Time);
         if !crate::support::has_web_libraries() {
             return;
         }

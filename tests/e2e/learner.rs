@@ -192,7 +192,7 @@ fn contains(text: &str, parts: &[&str]) {
 
 #[test]
 fn learner_works_through_a_lab_and_resumes_it() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     for learner in learners() {
         start_and_pass_the_first_demo(&learner);
         fail_a_check_and_ask_for_hints(&learner);
@@ -653,7 +653,7 @@ fn stop_finds_the_cluster_of_a_lab_with_a_long_id() {
 
 #[test]
 fn run_and_verify_pass_on_a_chapter() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     for learner in learners() {
         let printed = learner.says("run 7 --format plain", 0);
         contains(&printed, &["Reach it", "Your own browser sees it."]);

@@ -255,7 +255,7 @@ fn verify_asks_for_a_starting_state_even_if_a_saved_state_lacks_it_too() {
 
 #[test]
 fn verify_finds_steps_that_only_work_in_a_hurry_or_in_one_sitting() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     let (chapter, lab) = forgetful_lab();
     let account = one_author(&chapter, &lab);
     account.expect("verify tea --wait 10ms", 0, &["4 passed at once"]);

@@ -89,7 +89,7 @@ impl Side {
 
 #[test]
 fn services_run_in_every_partition_without_quorum_and_the_swarm_recovers() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     let nodes = ["manager1", "manager2", "manager3", "worker1", "worker2"];
     for c in Cluster::each(3, 2) {
         deploy_shop(&c, &nodes, 4);
@@ -160,7 +160,7 @@ fn update_reaches_every_node(c: &Cluster, nodes: &[&str]) {
 
 #[test]
 fn no_node_keeps_stale_task_addresses_after_a_partition() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     let nodes = ["manager1", "worker1", "worker2"];
     for c in Cluster::each(1, 2) {
         deploy_shop(&c, &nodes, 2);

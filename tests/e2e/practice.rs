@@ -140,7 +140,7 @@ fn the_proof_accepts_the_pages_example_and_finds_a_weak_check() {
 
 #[test]
 fn each_student_gets_a_proven_draw_and_a_copied_answer_fails() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     let mut account = author();
     let paused = fs::read_to_string(account.cwd.join("labs/incidents/causes/paused.toml")).unwrap();
     for (name, number, set_up, repair) in [

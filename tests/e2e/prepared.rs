@@ -89,7 +89,7 @@ fn state(learner: &Learner) -> String {
 
 #[test]
 fn a_state_that_was_prepared_before_is_restored() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     for learner in Learner::all(CHAPTER, LAB) {
         assert!(!start(&learner).contains(RESTORED));
         let prepared = state(&learner);

@@ -273,7 +273,7 @@ fn in_the_room() {
 
 #[test]
 fn several_machines() {
-    needs!(Root, LocalDisk, Ptrace);
+    needs!(Root, LocalDisk, Ptrace, Time);
     private_machine::run(|| {
         let mut page = Page::new(text("several-machines"));
         let mut reader = Reader::new();
@@ -413,7 +413,7 @@ fn own_exercises_in_a_whole_lab() {
 
 #[test]
 fn authors() {
-    needs!(Namespaces);
+    needs!(Namespaces, Time);
     let example = "it is an example of a recording, with a token of another swarm";
     let mut page = Page::new(text("authors"))
         .replace("--step ID", "--step note")

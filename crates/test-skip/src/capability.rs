@@ -36,6 +36,8 @@ pub enum Capability<'a> {
     LoopDevices,
     /// Permission to enter other users' processes (`CAP_SYS_PTRACE`).
     Ptrace,
+    /// Time for a test that takes a minute or more, or that hosts a class. `SWARMLAB_LONG_TESTS=1` grants it.
+    Time,
 }
 
 impl<'a> Capability<'a> {
@@ -50,6 +52,7 @@ impl<'a> Capability<'a> {
             Self::LocalDisk => "local-disk",
             Self::LoopDevices => "loop-devices",
             Self::Ptrace => "ptrace",
+            Self::Time => "time",
             Self::DockerCli => "docker-28",
             Self::Program(name) => name,
         }
@@ -83,6 +86,7 @@ impl<'a> Capability<'a> {
             Self::Namespaces | Self::Vxlan | Self::Nftables | Self::Tun | Self::Cgroups | Self::LocalDisk => false,
             Self::LoopDevices => std::fs::File::open("/dev/loop-control").is_ok(),
             Self::Ptrace => has_capabilities(&own_status(), 1 << 19),
+            Self::Time => std::env::var_os("SWARMLAB_LONG_TESTS").is_some_and(|value| value == "1"),
             Self::Root => can_administer(&own_status()),
             Self::DockerCli => has_docker_cli(),
             Self::Program(name) => crate::programs::is_usable(name),
@@ -112,6 +116,7 @@ pub(crate) fn remedy(name: &str) -> String {
         "local-disk" => "start the container with --volume /tmp",
         "loop-devices" => "run `sudo modprobe loop`, or start the container with --privileged",
         "ptrace" => "start the container with --cap-add SYS_PTRACE",
+        "time" => "set SWARMLAB_LONG_TESTS=1, which adds a few minutes",
         "ipv6" => "enable IPv6 in the kernel",
         "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",
         "axe-core" => "run `npm ci --prefix .ci`",
