@@ -445,8 +445,14 @@ impl Browser {
     }
 }
 
+/// Starts a browser in a session of its own, which is also its process group.
+///
+/// With autogrouping, Linux shares the CPUs out by session. Every lab has its own, so a browser that stayed in the tests' session
+/// would get a fraction of one lab's share, and a script of three seconds could take a minute.
 fn spawn(mut command: Command) -> Child {
-    command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    // SAFETY: `setsid` is async-signal-safe.
+    unsafe { command.pre_exec(|| Ok(nix::unistd::setsid().map(drop)?)) };
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
     command.spawn().expect("the browser is installed")
 }
 
