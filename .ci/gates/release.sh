@@ -18,7 +18,8 @@ prepare_packages_on_stock_kernels() { packaging/tests/machines --prepare; }
 # Every crate builds from its own package, and `cargo install` works from a Git address.
 source_installs() {
   # In a directory that it has used before, Cargo would verify against the crates that it packaged then.
-  CARGO_TARGET_DIR=$scratch/packages CARGO_PROFILE_DEV_DEBUG=0 cargo package --quiet --locked --workspace
+  # Each crate is built without its tests, so Cargo also finds the dependencies that only those use. `lint` can't.
+  CARGO_TARGET_DIR=$scratch/packages CARGO_PROFILE_DEV_DEBUG=0 CARGO_BUILD_WARNINGS=deny cargo package --quiet --locked --workspace
   (cd "$scratch" && packages/debug/swarmlab list | grep chapter-16)
   rm -rf "$scratch/packages"
   CARGO_TARGET_DIR=$scratch/git cargo install --quiet --locked --debug --git "file://$PWD" --root "$scratch/installed" swarmlab
