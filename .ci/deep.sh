@@ -40,7 +40,9 @@ declare_jobs() {
   job all 30 'after=release lock=e2e' grades_match_the_lab:exercises
   job all 30 after=release incidents_are_proven
   job all 20 'lock=e2e lock=dockerd' readme_in_docker
-  job all 15 lock=e2e tests_under_load tests_as_user:{unprepared,prepared} on_a_crowded_machine:{tests,chapters}
+  job all 35 lock=e2e tests_under_load on_a_crowded_machine:tests
+  job all 15 lock=e2e tests_as_user:{unprepared,prepared}
+  job all 8 lock=e2e on_a_crowded_machine:chapters
   job all 10 'after=release lock=e2e' grades_match_the_lab:assignments class_of_forty_is_graded
 
   # These mostly wait.
