@@ -305,6 +305,30 @@ fn step_with_slowdown(learner: &Learner, id: &str, slowdown: u32) -> Command {
     command
 }
 
+#[test]
+fn a_set_up_on_a_very_slow_machine_ignores_output_that_differs() {
+    needs!(Namespaces);
+    // The first command prints an ID that the chapter doesn't show, while the swarm is still working on the service.
+    let chapter = "# A lab
+
+```console {step=first}
+manager1$ docker service create -d --name web --health-cmd false --health-start-period 1h swarmlab/web:1.0
+manager1$ docker service rm web
+web
+```
+
+```console {step=second}
+manager1$ true
+```
+";
+    let steps = "[[step]]\nid = 'first'\n[[step]]\nid = 'second'";
+    let learner = Learner::all(chapter, &lab_file(steps)).next().unwrap();
+
+    let mut start = learner.command(&["start", "7", "--at", "second"]);
+    start.env("SWARMLAB_SLOWDOWN", "11");
+    run(start, 0);
+}
+
 const UPDATE_CHAPTER: &str = "# A lab
 
 ```console {step=update}

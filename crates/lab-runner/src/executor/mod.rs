@@ -212,6 +212,21 @@ impl<'a> Executor<'a> {
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
         let began = Stopwatch::start();
+        let mut report = self.run_and_check(step, listen);
+
+        // The commands may have changed the cluster, so they can't be repeated here.
+        if report.status == Status::Fail
+            && let Some(stall) = began.stall()
+        {
+            report.status = Status::Error;
+            report.reason = Some(stall.to_string());
+        }
+        report
+    }
+
+    /// Like [`Self::step`], but a failure stays a failure even if this process stood still.
+    fn run_and_check(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
+        let began = Stopwatch::start();
         if let Some(reason) = self.why_skipped(step) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
@@ -229,14 +244,6 @@ impl<'a> Executor<'a> {
             Some(_) => Status::Error,
             None => Status::of_all(report.checks.iter().map(|c| c.status)),
         };
-        // The commands may have changed the cluster, so they can't be repeated here.
-        if report.status == Status::Fail
-            && let Some(stall) = began.stall()
-        {
-            report.status = Status::Error;
-            report.reason = Some(stall.to_string());
-        }
-
         report.duration_ms = millis(began.elapsed());
         report
     }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use lab::report::{CheckReport, CommandReport, StepReport};
 use lab::{Eventually, LAB_NODE, Status, Step, StepKind, WaitPolicy};
 
-use super::{Executor, answer, convergence, stretched};
+use super::{Executor, Stopwatch, answer, convergence, stretched};
 use crate::compat;
 use lab_cluster::engine::EngineError;
 
@@ -64,12 +64,11 @@ pub enum StepFailure {
 }
 
 impl StepFailure {
-    fn of_report(report: &StepReport) -> Self {
-        let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
-        match (&report.reason, failed) {
-            (None, Some(check)) => check.into(),
-            (reason, _) => StepFailure::Aborted(reason.clone().unwrap_or_default()),
-        }
+    /// Returns why later steps can't build on this one. Output that differs from the chapter's is no reason, whatever its cause.
+    fn of_report(report: &StepReport) -> Option<Self> {
+        let mut checks = report.checks.iter().filter(|check| check.kind != "recording");
+        let failed = checks.find(|check| matches!(check.status, Status::Fail | Status::Error));
+        report.reason.clone().map(Self::Aborted).or_else(|| failed.map(Self::from))
     }
 }
 
@@ -162,8 +161,10 @@ impl Executor<'_> {
         // The step's checks normally show that it has taken effect. If they aren't enough, run the step in full,
         // including the comparison with the output that the chapter shows.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
-            let report = self.step(&brief, &mut |_| {});
-            return Ok(if report.holds() { Ok(()) } else { Err(StepFailure::of_report(&report)) });
+            let began = Stopwatch::start();
+            let report = self.run_and_check(&brief, &mut |_| {});
+            let Some(failure) = StepFailure::of_report(&report) else { return Ok(Ok(())) };
+            return Ok(Err(began.stall().map_or(failure, |stall| StepFailure::Aborted(stall.to_string()))));
         }
 
         if let Err(done) = self.commands(step.commands_to_run(), step.timeout)? {
