@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{Account, CommandResult, eventually, parent, processes, users};
+use crate::support::{Account, CommandResult, parent, processes, users, within};
 
 const CHAPTER: &str = "# Tea
 
@@ -212,22 +212,30 @@ fn a_published_port_answers_on_every_node_as_soon_as_a_lab_resumes() {
 #[test]
 fn a_stalled_replay_is_repeated_and_a_stalled_step_is_an_error() {
     needs!(Namespaces);
-    // This solution fails if it takes too long.
-    let sleep = format!("sleep 2.0{}", std::process::id());
-    let hurried =
-        format!("manager1$ begin=$(date +%s); {sleep}; [ $(($(date +%s) - begin)) -lt 6 ] && docker service ps");
-    let account = one_author(CHAPTER, &LAB.replace("manager1$ docker service ps", &hurried));
+    // This solution waits for the test, which makes it fail with SIGKILL, or pass with SIGTERM.
+    let sleep = format!("sleep 600.0{}", std::process::id());
+    let solution = format!("manager1$ {sleep}; [ $? = 143 ] && docker service ps");
+    let account = one_author(CHAPTER, &LAB.replace("manager1$ docker service ps", &solution));
+    let sleeper =
+        || processes(&sleep).into_iter().find(|(_, line)| line.starts_with("sleep")).map(|(pid, _)| Pid::from_raw(pid));
 
     for (args, code, text) in
         [(&["verify", "tea", "--answers"][..], 0, "as expected"), (&["run", "tea"], 2, "paused or overloaded")]
     {
         let child: Child = account.command(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        eventually("the solution runs", || {
-            processes(&sleep).into_iter().find(|(_, line)| line.starts_with("sleep")).map(drop).ok_or_else(String::new)
-        });
+        let first = within(Duration::from_secs(15), "the solution runs", || sleeper().ok_or_else(String::new));
         freeze(&[child.id().cast_signed()], Duration::from_secs(7));
+        kill(first, Signal::SIGKILL).unwrap();
 
-        let done = CommandResult::of(child.wait_with_output().unwrap());
+        let output = std::thread::spawn(|| child.wait_with_output().unwrap());
+        while !output.is_finished() {
+            if let Some(later) = sleeper() {
+                let _ = kill(later, Signal::SIGTERM);
+            }
+            std::thread::sleep(Duration::from_millis(200));
+        }
+
+        let done = CommandResult::of(output.join().unwrap());
         assert!(done.code == Some(code) && done.out.contains(text), "{done:?}");
     }
 }
