@@ -2,7 +2,7 @@
 //! a Content Security Policy that blocks injected scripts and network access.
 
 use base64::Engine as _;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, TagEnd};
 use sha2::{Digest, Sha256};
 
@@ -20,7 +20,7 @@ pub fn line(text: &str) -> String {
 }
 
 /// Like [`line()`], for use in a template.
-pub(crate) fn message(text: &str) -> Markup {
+pub(crate) fn message(text: &str) -> Html {
     let paired = text.matches('`').count().is_multiple_of(2);
     html! {
         @if paired {
@@ -32,12 +32,12 @@ pub(crate) fn message(text: &str) -> Markup {
 }
 
 /// Joins the parts with commas.
-pub(crate) fn commas(parts: impl IntoIterator<Item = Markup>) -> Markup {
+pub(crate) fn commas(parts: impl IntoIterator<Item = Html>) -> Html {
     html! { @for (at, part) in parts.into_iter().enumerate() { @if at > 0 { ", " } (part) } }
 }
 
 /// Returns the HTML as text. Control characters, which HTML forbids, are replaced.
-pub(crate) fn render(markup: Markup) -> String {
+pub(crate) fn render(markup: Html) -> String {
     markup.into_string().replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "\u{fffd}")
 }
 
@@ -69,12 +69,12 @@ fn document(title: &str, style: &str, script: &str, body: &str, extra_policy: &s
                 meta http-equiv="Content-Security-Policy" content=(policy);
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="referrer" content="no-referrer";
-                title { (PreEscaped(escape(title))) }
-                style { (PreEscaped(STYLE)) (PreEscaped(style)) }
+                title { (Html::from_already_escaped(escape(title))) }
+                style { (Html::from_already_escaped_const(STYLE)) (Html::from_already_escaped(style.to_owned())) }
             }
             body {
-                (PreEscaped(body))
-                @if !script.is_empty() { script { (PreEscaped(script)) } }
+                (Html::from_already_escaped(body.to_owned()))
+                @if !script.is_empty() { script { (Html::from_already_escaped(script.to_owned())) } }
             }
         }
     };

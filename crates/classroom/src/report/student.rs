@@ -57,7 +57,7 @@ pub fn page(assignment: &Assignment, edition: &Edition, grade: &Grade) -> String
 /// Like [`page`], but for a report that is already in Markdown.
 pub fn page_of(assignment: &Assignment, grade: &Grade, markdown: &str) -> String {
     let report = html::from_markdown(markdown);
-    let body = maud::html! { main.text { (maud::PreEscaped(report)) } }.into_string();
+    let body = maud::html! { main.text { (maud::Html::from_already_escaped(report)) } }.into_string();
     html::page(&format!("{}: {}", assignment.title, grade.student.shown()), "", "", &body)
 }
 

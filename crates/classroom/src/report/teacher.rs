@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use lab::{Diagnostic, Status};
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::html::{commas, message, page, render};
 use super::mistakes::mistakes;
@@ -95,7 +95,7 @@ fn with_distinct_names(class: &ClassGrades) -> Cow<'_, ClassGrades> {
     distinct
 }
 
-fn html_with(class: &ClassGrades, extra: Markup) -> String {
+fn html_with(class: &ClassGrades, extra: Html) -> String {
     let about = &class.assignment;
     let body = html! {
         header {
@@ -108,7 +108,7 @@ fn html_with(class: &ClassGrades, extra: Markup) -> String {
     page(&about.title, include_str!("teacher.css"), include_str!("teacher.js"), &render(body))
 }
 
-fn facts(class: &ClassGrades) -> Markup {
+fn facts(class: &ClassGrades) -> Html {
     let handed_in = class.grades.iter().filter(|grade| !grade.submission.is_empty()).count();
 
     html! {
@@ -148,14 +148,14 @@ fn rows(class: &ClassGrades) -> Rows<'_> {
 }
 
 /// Returns a link to a student's work.
-fn student_link(rows: &Rows<'_>, id: &str) -> Markup {
+fn student_link(rows: &Rows<'_>, id: &str) -> Html {
     match rows.get(id) {
         Some((row, grade)) => html! { a href={ "#s" (row) } { (grade.student.shown()) } },
         None => html! { (id) },
     }
 }
 
-fn note(note: &Diagnostic) -> Markup {
+fn note(note: &Diagnostic) -> Html {
     html! {
         code { (note.file) ":" (note.line) } " " (message(&note.found)) ". Expected: " (message(&note.expected))
         @if let Some(help) = &note.help { " (" (message(help)) ")" }
@@ -164,7 +164,7 @@ fn note(note: &Diagnostic) -> Markup {
 }
 
 /// Renders the items that need the teacher's attention.
-fn needs_attention(class: &ClassGrades) -> Markup {
+fn needs_attention(class: &ClassGrades) -> Html {
     let rows = rows(class);
     let mut lists = vec![
         ("Technical problem: grade these again", per_student(class, &rows, technical_problem)),
@@ -186,10 +186,10 @@ fn needs_attention(class: &ClassGrades) -> Markup {
             section {
                 h2 { "Needs your attention" }
                 @for (title, items) in &lists {
-                    @let list = html! { @for item in items { li { (item) } } };
-                    details open[list.0.len() < MAX_OPEN_LIST] {
+                    @let list = html! { @for item in items { li { (item) } } }.into_string();
+                    details open[list.len() < MAX_OPEN_LIST] {
                         summary { (title) " " b { "(" (items.len()) ")" } }
-                        ul { (list) }
+                        ul { (Html::from_already_escaped(list)) }
                     }
                 }
             }
@@ -198,11 +198,11 @@ fn needs_attention(class: &ClassGrades) -> Markup {
 }
 
 /// Lists the items that `describe` returns for each grade, each after a link to the student.
-fn per_student<I: IntoIterator<Item = Markup>>(
+fn per_student<I: IntoIterator<Item = Html>>(
     class: &ClassGrades,
     rows: &Rows<'_>,
     describe: impl Fn(&Grade) -> I,
-) -> Vec<Markup> {
+) -> Vec<Html> {
     let mut lines = Vec::new();
     for grade in &class.grades {
         for item in describe(grade) {
@@ -212,16 +212,16 @@ fn per_student<I: IntoIterator<Item = Markup>>(
     lines
 }
 
-fn technical_problem(grade: &Grade) -> Option<Markup> {
+fn technical_problem(grade: &Grade) -> Option<Html> {
     let why = grade.exercises.iter().find_map(|exercise| exercise.trouble.as_deref());
     (grade.standing == Standing::Trouble).then(|| html! { (why.unwrap_or_default()) })
 }
 
-fn why_unreadable(grade: &Grade) -> Option<Markup> {
+fn why_unreadable(grade: &Grade) -> Option<Html> {
     (grade.standing == Standing::Unreadable).then(|| grade.notes.first().map(note).unwrap_or_default())
 }
 
-fn other_variant(grade: &Grade, rows: &Rows<'_>) -> Option<Markup> {
+fn other_variant(grade: &Grade, rows: &Rows<'_>) -> Option<Html> {
     if grade.fits.is_empty() {
         return None;
     }
@@ -229,7 +229,7 @@ fn other_variant(grade: &Grade, rows: &Rows<'_>) -> Option<Markup> {
     Some(html! { "the answers use values from the version of the exercises that was given to " (commas(owners)) })
 }
 
-fn similar(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Markup> {
+fn similar(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Html> {
     let similar = class.alike.iter().map(|alike| {
         let [first, second] = &alike.students;
         html! {
@@ -240,7 +240,7 @@ fn similar(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Markup> {
     similar.collect()
 }
 
-fn stuck(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Markup> {
+fn stuck(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Html> {
     let stuck = class.stuck.iter().map(|stuck| {
         let exercise = class.assignment.exercises.iter().find(|exercise| exercise.id == stuck.exercise);
         let title = exercise.map_or(&stuck.exercise, |exercise| &exercise.title);
@@ -249,16 +249,16 @@ fn stuck(class: &ClassGrades, rows: &Rows<'_>) -> Vec<Markup> {
     stuck.collect()
 }
 
-fn lateness(grade: &Grade) -> Option<Markup> {
+fn lateness(grade: &Grade) -> Option<Html> {
     let late = grade.late.as_ref()?;
     Some(html! { (late.shown()) ", " @if late.closed { "not accepted" } @else { (late.percent) "%" } })
 }
 
-fn problems(grade: &Grade) -> Vec<Markup> {
+fn problems(grade: &Grade) -> Vec<Html> {
     if grade.standing == Standing::Unreadable { Vec::new() } else { grade.notes.iter().map(note).collect() }
 }
 
-fn grid(class: &ClassGrades) -> Markup {
+fn grid(class: &ClassGrades) -> Html {
     let exercises = &class.assignment.exercises;
     let key =
         [("solved", "✓"), ("partly", "◐"), ("unsolved", "✗"), ("unanswered", "–"), ("trouble", "!"), ("skipped", "○")];
@@ -299,7 +299,7 @@ fn solved_by(class: &ClassGrades, column: usize) -> usize {
     class.grades.iter().filter(solved).count()
 }
 
-fn grid_row(row: usize, grade: &Grade) -> Markup {
+fn grid_row(row: usize, grade: &Grade) -> Html {
     let name = grade.student.shown();
     let result = result(grade);
     let points = match grade.standing {
@@ -319,7 +319,7 @@ fn grid_row(row: usize, grade: &Grade) -> Markup {
     }
 }
 
-fn cell(row: usize, column: usize, exercise: &ExerciseGrade) -> Markup {
+fn cell(row: usize, column: usize, exercise: &ExerciseGrade) -> Html {
     let badge = Badge::of(exercise);
     let sort =
         exercise.points.map_or(-1, |points| i64::from(points.in_hundredths()) * 2 + i64::from(exercise.answered));
@@ -338,7 +338,7 @@ fn cell(row: usize, column: usize, exercise: &ExerciseGrade) -> Markup {
     }
 }
 
-fn common_mistakes(class: &ClassGrades) -> Markup {
+fn common_mistakes(class: &ClassGrades) -> Html {
     let rows = rows(class);
     let all = mistakes(class);
     let title = |at: usize| class.assignment.exercises.get(at).map_or("", |exercise| exercise.title.as_str());
@@ -365,7 +365,7 @@ fn common_mistakes(class: &ClassGrades) -> Markup {
     }
 }
 
-fn students(class: &ClassGrades) -> Markup {
+fn students(class: &ClassGrades) -> Html {
     html! {
         section {
             h2 { "Each student's work" }
@@ -388,7 +388,7 @@ fn students(class: &ClassGrades) -> Markup {
     }
 }
 
-fn exercise_details(row: usize, column: usize, exercise: &ExerciseGrade) -> Markup {
+fn exercise_details(row: usize, column: usize, exercise: &ExerciseGrade) -> Html {
     html! {
         h3 id={ "s" (row) "e" (column) } {
             (Badge::of(exercise).sign) " " (column + 1) ". " (exercise.title) ": "
@@ -407,7 +407,7 @@ fn exercise_details(row: usize, column: usize, exercise: &ExerciseGrade) -> Mark
     }
 }
 
-fn commands(all: &[Ran]) -> Markup {
+fn commands(all: &[Ran]) -> Html {
     let shown: String = all.iter().take(crate::limits::SHOWN_COMMANDS).map(transcript).collect();
     html! { @if !all.is_empty() { pre { (shown) } } }
 }

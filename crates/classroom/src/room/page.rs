@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::help::{Call, Why};
@@ -43,7 +43,7 @@ impl Room {
             header {
                 h1 { (self.plan.title) }
                 ul.facts id="facts" { (facts(self)) }
-                (PreEscaped(header))
+                (Html::from_already_escaped(header.to_owned()))
                 p.tools hidden { label { input id="board" type="checkbox"; " hide names, for the projector" } }
                 p id="trouble" role="alert" {}
                 p id="news" role="status" {}
@@ -74,7 +74,7 @@ impl Room {
                     }
                     details { summary { "Step titles" } div id="steps" { (step_table(self)) } }
                 }
-                (PreEscaped(more))
+                (Html::from_already_escaped(more.to_owned()))
             }
         };
         live_page(&self.plan.title, &format!("{STYLE}{style}"), include_str!("room.js"), &render(body))
@@ -153,7 +153,7 @@ impl Room {
 }
 
 /// Renders the header of the grid of students and steps. A bar shows the number of students on each step.
-fn header_row(room: &Room) -> Markup {
+fn header_row(room: &Room) -> Html {
     let crowd = room.crowd();
     let largest = crowd.iter().map(|step| step.here).max().unwrap_or(0).max(1);
     html! {
@@ -172,7 +172,7 @@ fn header_row(room: &Room) -> Markup {
     }
 }
 
-fn step_table(room: &Room) -> Markup {
+fn step_table(room: &Room) -> Html {
     html! {
         table {
             thead { tr { @for title in ["step", "here now", "solved by"] { th scope="col" { (title) } } } }
@@ -185,7 +185,7 @@ fn step_table(room: &Room) -> Markup {
     }
 }
 
-fn facts(room: &Room) -> Markup {
+fn facts(room: &Room) -> Html {
     let count = |wanted: &dyn Fn(&Student) -> bool| room.students.iter().filter(|student| wanted(student)).count();
     let facts = [
         (room.present(), "here", true),
@@ -200,7 +200,7 @@ fn facts(room: &Room) -> Markup {
 }
 
 /// Describes in one sentence which steps most students are on.
-fn busiest_steps(room: &Room) -> Markup {
+fn busiest_steps(room: &Room) -> Html {
     let mut steps: Vec<(usize, usize)> = room.crowd().iter().map(|step| step.here).enumerate().collect();
     steps.retain(|(_, count)| *count > 0);
     steps.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
@@ -215,7 +215,7 @@ fn busiest_steps(room: &Room) -> Markup {
     }
 }
 
-fn help(room: &Room, now: i64) -> Markup {
+fn help(room: &Room, now: i64) -> Html {
     let names = room.names();
     let calls = room.calls(now);
     let (hands, stuck): (Vec<&Call<'_>>, Vec<&Call<'_>>) = calls.iter().partition(|call| call.why == Why::Hand);
@@ -232,7 +232,7 @@ fn help(room: &Room, now: i64) -> Markup {
     }
 }
 
-fn help_item(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -> Markup {
+fn help_item(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -> Html {
     let number = call.student.number;
     let name = names.get(&number).map_or("", String::as_str);
     let details = efforts(call.student.here());
@@ -287,7 +287,7 @@ fn format_duration(seconds: i64) -> String {
     }
 }
 
-fn row(room: &Room, names: &BTreeMap<u32, String>, student: &Student) -> Markup {
+fn row(room: &Room, names: &BTreeMap<u32, String>, student: &Student) -> Html {
     let (label, position) = match &student.position {
         Position::At(at) => (room.plan.steps.get(*at).map_or("", |step| step.label.as_str()), *at),
         Position::Through => ("all done", room.plan.steps.len()),

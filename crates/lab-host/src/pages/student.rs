@@ -3,7 +3,7 @@
 use classroom::assignment::Exercise;
 use classroom::report::html::{from_markdown, line, live_page};
 use lab::Status;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use super::{STYLE, minutes};
 use crate::host::Host;
@@ -59,7 +59,7 @@ pub fn outside_exam(host: &Host, seat: usize, key: &str) -> String {
     live_page(title, STYLE, include_str!("waiting.js"), &body.into_string())
 }
 
-fn debrief(host: &Host, seat: &lab_sandbox::seat::Seat, student: &str) -> Markup {
+fn debrief(host: &Host, seat: &lab_sandbox::seat::Seat, student: &str) -> Html {
     let edition = host.material.class.as_ref().and_then(|class| class.assignment.edition_of(student).ok());
     let record = Record::read(&seat.dir).unwrap_or_default();
     html! {
@@ -71,19 +71,19 @@ fn debrief(host: &Host, seat: &lab_sandbox::seat::Seat, student: &str) -> Markup
     }
 }
 
-fn task_debrief(exercise: &Exercise, verdict: Option<&Verdict>) -> Markup {
+fn task_debrief(exercise: &Exercise, verdict: Option<&Verdict>) -> Html {
     let step = exercise.step();
     let reports = || verdict.iter().flat_map(|verdict| &verdict.result.checks);
     let has_passed = |id: &str| reports().any(|one| one.id == id && one.status == Status::Pass);
     let is_untried = |id: &str| reports().any(|one| one.id == id && one.is_untried());
     html! {
-        details { summary { "The task" } (PreEscaped(from_markdown(&step.task))) }
+        details { summary { "The task" } (Html::from_already_escaped(from_markdown(&step.task))) }
         @match verdict {
             None => p { "You didn't open this task." },
             Some(verdict) if verdict.result.trouble.is_some() => p { "Your teacher marks this task by hand." },
             Some(_) => ul.checks {
                 @for check in exercise.checks.iter().filter(|one| !one.hidden).map(|one| &one.check) {
-                    @let words = PreEscaped(line(&check.words));
+                    @let words = Html::from_already_escaped(line(&check.words));
                     @if has_passed(&check.id) {
                         li.solved { "✓ " (words) }
                     } @else if is_untried(&check.id) {
@@ -99,7 +99,7 @@ fn task_debrief(exercise: &Exercise, verdict: Option<&Verdict>) -> Markup {
         }
         @if !step.hints.is_empty() {
             h3 { "The way to it" }
-            ol { @for hint in &step.hints { li { (PreEscaped(line(hint))) } } }
+            ol { @for hint in &step.hints { li { (Html::from_already_escaped(line(hint))) } } }
         }
         h3 { "One solution" }
         pre { code { @for command in &step.solution { (command.node) "$ " (command.line) "\n" } } }

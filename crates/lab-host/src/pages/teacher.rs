@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use classroom::csv;
 use classroom::report::html::page;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::{STYLE, minutes};
@@ -17,8 +17,9 @@ use lab_learner::progress_file::student::now;
 /// Renders the whole page.
 pub fn dashboard(host: &Host, state: &Live) -> String {
     let [(_, summary), (_, seats)] = parts(host, state);
-    let header = html! { (access(host, state)) div id="summary" { (PreEscaped(summary)) } };
-    let more = html! { section.named.seating { h2 { "Seats" } div id="seats" { (PreEscaped(seats)) } } };
+    let header = html! { (access(host, state)) div id="summary" { (Html::from_already_escaped(summary)) } };
+    let more =
+        html! { section.named.seating { h2 { "Seats" } div id="seats" { (Html::from_already_escaped(seats)) } } };
     state.saved.room.page_with(&header.into_string(), &more.into_string(), STYLE, now())
 }
 
@@ -38,7 +39,7 @@ pub fn code(state: &Live) -> String {
     format!("{first}-{second}")
 }
 
-fn access(host: &Host, state: &Live) -> Markup {
+fn access(host: &Host, state: &Live) -> Html {
     let key = &state.saved.key;
     html! {
         @if host.material.students.is_empty() {
@@ -51,7 +52,7 @@ fn access(host: &Host, state: &Live) -> Markup {
     }
 }
 
-fn summary(host: &Host, state: &Live) -> Markup {
+fn summary(host: &Host, state: &Live) -> Html {
     let count = |is_wanted: &dyn Fn(usize) -> bool| state.saved.enrolled().filter(|(seat, _)| is_wanted(*seat)).count();
     let running = count(&|seat| state.desks[seat].status.is_running);
     let waiting = count(&|seat| state.position(seat).is_some());
@@ -109,7 +110,7 @@ fn activity(state: &Live, seat: usize) -> &'static str {
     }
 }
 
-fn seats(host: &Host, state: &Live) -> Markup {
+fn seats(host: &Host, state: &Live) -> Html {
     let is_exam = host.material.exam.is_some();
     html! {
         table.seats {
@@ -119,7 +120,7 @@ fn seats(host: &Host, state: &Live) -> Markup {
     }
 }
 
-fn seat_row(state: &Live, seat: usize, member: &Member) -> Markup {
+fn seat_row(state: &Live, seat: usize, member: &Member) -> Html {
     let name = member.student.shown();
     let clock = state.clock(seat);
     let visit =

@@ -88,7 +88,7 @@ impl Response {
         Self { kind: "application/json", ..Self::line(status, serde_json::to_string(value).unwrap_or_default()) }
     }
 
-    fn html(status: u16, page: maud::Markup) -> Self {
+    fn html(status: u16, page: maud::Html) -> Self {
         Self { status, kind: "text/html", body: page.into_string() }
     }
 

@@ -1,6 +1,6 @@
 //! The shop's HTML. Each page is a single response without scripts, so all of it comes from the task that it names.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use super::order::{MAX_QUANTITY, Order, Tea};
 use super::release::{Release, Task};
@@ -8,7 +8,7 @@ use super::visits::{Report, clock};
 
 const STYLE: &str = include_str!("shop.css");
 
-pub(super) fn menu(release: &Release, task: &Task) -> Markup {
+pub(super) fn menu(release: &Release, task: &Task) -> Html {
     let content = html! {
         h1 { (release.motto) }
         ul.teas { @for tea in release.teas { (offer(*tea)) } }
@@ -16,7 +16,7 @@ pub(super) fn menu(release: &Release, task: &Task) -> Markup {
     shop_page(release, task, "Teas", &content)
 }
 
-fn offer(tea: Tea) -> Markup {
+fn offer(tea: Tea) -> Html {
     let listing = tea.listing();
     html! {
         li.card.(listing.key) {
@@ -36,7 +36,7 @@ fn offer(tea: Tea) -> Markup {
     }
 }
 
-pub(super) fn receipt(release: &Release, task: &Task, order: &Order) -> Markup {
+pub(super) fn receipt(release: &Release, task: &Task, order: &Order) -> Html {
     let listing = order.tea.listing();
     let content = html! {
         section.card.notice.(listing.key) {
@@ -50,7 +50,7 @@ pub(super) fn receipt(release: &Release, task: &Task, order: &Order) -> Markup {
     shop_page(release, task, "Your order", &content)
 }
 
-pub(super) fn failure(release: &Release, task: &Task, title: &str, reason: &str) -> Markup {
+pub(super) fn failure(release: &Release, task: &Task, title: &str, reason: &str) -> Html {
     let content = html! {
         section.card.notice.spilt {
             (cup())
@@ -62,7 +62,7 @@ pub(super) fn failure(release: &Release, task: &Task, title: &str, reason: &str)
     shop_page(release, task, title, &content)
 }
 
-fn shop_page(release: &Release, task: &Task, title: &str, content: &Markup) -> Markup {
+fn shop_page(release: &Release, task: &Task, title: &str, content: &Html) -> Html {
     let body = html! {
         header {
             a.brand href="/" { "The Tea Shop" }
@@ -74,7 +74,7 @@ fn shop_page(release: &Release, task: &Task, title: &str, content: &Markup) -> M
     page(&format!("{title} · The Tea Shop"), release.theme, &body)
 }
 
-pub(super) fn report(Report { tally, audit }: &Report) -> Markup {
+pub(super) fn report(Report { tally, audit }: &Report) -> Html {
     let missing = audit.missing.map_or("?".into(), |missing| missing.to_string());
     let body = html! {
         header {
@@ -107,7 +107,7 @@ pub(super) fn report(Report { tally, audit }: &Report) -> Markup {
 }
 
 /// Returns a titled table, or nothing if there are no rows.
-fn table(title: &str, columns: [&str; 3], rows: impl ExactSizeIterator<Item = [String; 3]>) -> Markup {
+fn table(title: &str, columns: [&str; 3], rows: impl ExactSizeIterator<Item = [String; 3]>) -> Html {
     html! {
         @if rows.len() > 0 {
             h2 { (title) }
@@ -119,7 +119,7 @@ fn table(title: &str, columns: [&str; 3], rows: impl ExactSizeIterator<Item = [S
     }
 }
 
-fn page(title: &str, theme: &str, body: &Markup) -> Markup {
+fn page(title: &str, theme: &str, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -129,14 +129,14 @@ fn page(title: &str, theme: &str, body: &Markup) -> Markup {
                 title { (title) }
                 // A request for an icon would take every second turn of the load balancer.
                 link rel="icon" href="data:,";
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body class=(theme) { (body) }
         }
     }
 }
 
-fn cup() -> Markup {
+fn cup() -> Html {
     html! {
         svg.cup viewBox="0 0 120 100" aria-hidden="true" {
             path.steam d="M44 26c-7-8 6-11 0-20M58 26c-7-8 6-11 0-20M72 26c-7-8 6-11 0-20" {}

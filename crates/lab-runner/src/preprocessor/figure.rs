@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use maud::{PreEscaped, html};
+use maud::{Html, html};
 use pulldown_cmark::{Event, Parser, Tag};
 
 use super::render::{hide_from_markdown, inline, splice, unquoted};
@@ -35,7 +35,8 @@ fn figure(quote: &str, directory: &Path, content: &Content) -> Option<String> {
     let (step, highlight) = recorded(path, content).unzip();
     let figure = html! {
         figure.diagram.lab-watch[step.is_some()] data-step=[step] data-highlight=[highlight] {
-            (PreEscaped("<svg role=\"img\" aria-label=\"")) (label) (PreEscaped("\" ")) (PreEscaped(lines.join(" ")))
+            (Html::from_already_escaped_const("<svg role=\"img\" aria-label=\"")) (label)
+            (Html::from_already_escaped_const("\" ")) (Html::from_already_escaped(lines.join(" ")))
             figcaption { (inline(caption)) }
         }
     };

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use lab::{Command, FileChange, Lab, Prediction, Step, StepKind};
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use pulldown_cmark::{Event, Parser, Tag, TagEnd};
 
 use super::yaml;
@@ -61,7 +61,7 @@ pub(super) fn section(text: &str, lab: &Lab, step: &Step, label: &str, is_to_wri
     }
 }
 
-fn demo(lab: &Lab, step: &Step, head: Markup, is_prediction: bool, is_to_write: bool) -> String {
+fn demo(lab: &Lab, step: &Step, head: Html, is_prediction: bool, is_to_write: bool) -> String {
     let section = html! {
         section.lab-step.lab-predict[is_prediction].lab-write[is_to_write] id={ "step-" (step.id) } data-chapter=(lab.id) {
             (head)
@@ -75,7 +75,7 @@ fn demo(lab: &Lab, step: &Step, head: Markup, is_prediction: bool, is_to_write: 
     hide_from_markdown(section) + "\n"
 }
 
-fn exercise(lab: &Lab, step: &Step, head: Markup) -> String {
+fn exercise(lab: &Lab, step: &Step, head: Html) -> String {
     let foot = html! {
         div.lab-foot {
             // `swarmlab serve` replaces this paragraph with buttons. The paragraph is above the list of checks, so that
@@ -97,16 +97,16 @@ fn exercise(lab: &Lab, step: &Step, head: Markup) -> String {
 
     let section = html! {
         section.lab-step.lab-exercise id={ "step-" (step.id) } data-chapter=(lab.id) {
-            (PreEscaped(hide_from_markdown(head)))
+            (Html::from_already_escaped(hide_from_markdown(head)))
             // The blank lines make the exercise's instructions render as Markdown.
-            "\n\n" (PreEscaped(&step.task)) "\n\n"
-            (PreEscaped(hide_from_markdown(foot)))
+            "\n\n" (Html::from_already_escaped(step.task.clone())) "\n\n"
+            (Html::from_already_escaped(hide_from_markdown(foot)))
         }
     };
     section.into_string() + "\n"
 }
 
-fn head(lab: &Lab, step: &Step, label: &str, is_prediction: bool) -> Markup {
+fn head(lab: &Lab, step: &Step, label: &str, is_prediction: bool) -> Html {
     html! {
         div.lab-head {
             span.lab-kind { (label) } " "
@@ -120,7 +120,7 @@ fn head(lab: &Lab, step: &Step, label: &str, is_prediction: bool) -> Markup {
     }
 }
 
-fn terminal(commands: &[Command]) -> Markup {
+fn terminal(commands: &[Command]) -> Html {
     html! {
         div.lab-term {
             @for command in commands {
@@ -151,7 +151,7 @@ fn terminal(commands: &[Command]) -> Markup {
 }
 
 /// Renders a change to a file. The theme adds the signs, so that they aren't copied with the text.
-fn diff(change: FileChange<'_>) -> Markup {
+fn diff(change: FileChange<'_>) -> Html {
     html! {
         pre.lab-diff tabindex="0" role="group" aria-label={ "The change to " (change.path) } {
             @for line in change.diff.lines() {
@@ -167,7 +167,7 @@ fn diff(change: FileChange<'_>) -> Markup {
 }
 
 /// Renders what `command` printed.
-fn output(command: &str, text: &str) -> Markup {
+fn output(command: &str, text: &str) -> Html {
     let is_yaml = yaml::is_printed_by(command);
     let wraps = !is_yaml && !has_columns(text);
     html! {
@@ -181,7 +181,7 @@ fn has_columns(output: &str) -> bool {
 }
 
 /// Renders recorded output. Wildcards that no sample has replaced become ellipses.
-fn elided(output: &str) -> Markup {
+fn elided(output: &str) -> Html {
     html! {
         @for (index, line) in output.lines().enumerate() {
             @if index > 0 { "\n" }
@@ -197,7 +197,7 @@ fn elided(output: &str) -> Markup {
     }
 }
 
-fn checks(step: &Step) -> Markup {
+fn checks(step: &Step) -> Html {
     html! {
         @if !step.checks.is_empty() {
             div.lab-checks {
@@ -218,18 +218,18 @@ fn checks(step: &Step) -> Markup {
 }
 
 /// Renders inline Markdown (code, emphasis, links) without a surrounding paragraph.
-pub(super) fn inline(text: &str) -> Markup {
+pub(super) fn inline(text: &str) -> Html {
     let one_line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let events =
         Parser::new(&one_line).filter(|e| !matches!(e, Event::Start(Tag::Paragraph) | Event::End(TagEnd::Paragraph)));
     let mut out = String::new();
     pulldown_cmark::html::push_html(&mut out, events);
-    PreEscaped(out.replace('\n', " "))
+    Html::from_already_escaped(out.replace('\n', " "))
 }
 
 /// Returns the HTML as a string, with every character that Markdown or mdBook would interpret escaped as `&#...;`. An
 /// example is the braces in `{{#include}}`.
-pub(super) fn hide_from_markdown(markup: Markup) -> String {
+pub(super) fn hide_from_markdown(markup: Html) -> String {
     let special = ['\n', '{', '*', '_', '`', '\\'];
     special.into_iter().fold(markup.into_string(), |html, c| html.replace(c, &format!("&#{};", u32::from(c))))
 }

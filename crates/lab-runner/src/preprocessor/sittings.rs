@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use lab::{Lab, Sitting};
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::{Value, json};
 
 use super::render::{hide_from_markdown, inline, unquoted};
@@ -50,7 +50,7 @@ pub(super) fn index(course: &[Entry<'_>]) -> String {
     hide_from_markdown(html! { div.lab-course hidden data-sittings=(all) {} })
 }
 
-fn opener(entry: &Entry<'_>) -> Markup {
+fn opener(entry: &Entry<'_>) -> Html {
     let sitting = entry.sitting;
     html! {
         div.lab-sitting.lab-core[sitting.core] id=(entry.anchor()) data-first=(sitting.steps[0]) {
@@ -62,7 +62,7 @@ fn opener(entry: &Entry<'_>) -> Markup {
 }
 
 /// Links to the next sitting and, if that leaves the core path, to where the path continues.
-fn stop(quote: &str, entry: &Entry<'_>, later: &[Entry<'_>]) -> Markup {
+fn stop(quote: &str, entry: &Entry<'_>, later: &[Entry<'_>]) -> Html {
     let core = later.iter().find(|next| next.sitting.core);
     let following = later.first().filter(|next| next.lab.id == entry.lab.id && next.sitting.core == entry.sitting.core);
     let deeper = later.iter().find(|next| !next.sitting.core).filter(|next| is_on_offer(entry, next));

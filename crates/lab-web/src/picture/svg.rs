@@ -1,7 +1,7 @@
 //! Draws the highlighted part of a picture as an SVG file, in the layout that the page uses on a phone. This module does no
 //! I/O. Text is in `currentColor` and fills are translucent, so that a figure suits every theme.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 
 use super::plot::Chart;
@@ -58,7 +58,7 @@ pub fn draw(picture: &Picture, charts: &[Chart], highlight: &[String]) -> Result
 /// A drawing that grows downwards.
 struct Sheet<'p> {
     picture: &'p Picture,
-    shapes: Vec<Markup>,
+    shapes: Vec<Html>,
     width: usize,
     y: usize,
 }
