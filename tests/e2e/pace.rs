@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{Account, CommandResult, parent, processes, users, within};
+use crate::support::{Account, CommandResult, eventually, parent, processes, users};
 
 const CHAPTER: &str = "# Tea
 
@@ -223,7 +223,7 @@ fn a_stalled_replay_is_repeated_and_a_stalled_step_is_an_error() {
         [(&["verify", "tea", "--answers"][..], 0, "as expected"), (&["run", "tea"], 2, "paused or overloaded")]
     {
         let child: Child = account.command(args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let first = within(Duration::from_secs(15), "the solution runs", || sleeper().ok_or_else(String::new));
+        let first = eventually("the solution runs", || sleeper().ok_or_else(String::new));
         freeze(&[child.id().cast_signed()], Duration::from_secs(7));
         kill(first, Signal::SIGKILL).unwrap();
 

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 /// Polls until `fact` succeeds. Use it for processes that aren't children of the test and so can't be waited for.
-pub fn eventually(what: &str, fact: impl Fn() -> Result<(), String>) {
-    within(Duration::from_secs(15), what, fact);
+pub fn eventually<T>(what: &str, fact: impl Fn() -> Result<T, String>) -> T {
+    within(Duration::from_secs(15), what, fact)
 }
 
 /// Repeats `attempt` until it succeeds. Most attempts start processes, so the pauses grow, to leave the CPUs to the swarms.
