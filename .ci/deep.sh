@@ -12,6 +12,8 @@
 # The first one deletes its large build directory, so it runs before the others fill the disk.
 builds=(source_installs compiles_for_32_bits other_systems without_web_libraries released_api_is_kept release)
 declare -A key_of=()
+# One line for each job's latest run: its name, result, key, commit, date, machine and times.
+record=${SWARMLAB_CI_RECORD:-$cache/gates/record}
 
 # Long jobs come first. Besides the scheduler's traits, `chapter` marks a job whose result depends only on `chapter_inputs`.
 # lock=e2e stands for the end-to-end tests' ports and cache, and for target/debug/swarmlab, which Cargo replaces when the features change.
@@ -39,7 +41,7 @@ declare_jobs() {
   # These keep all CPUs busy.
   job all 30 'after=release lock=e2e' grades_match_the_lab:exercises
   job all 30 after=release incidents_are_proven
-  job all 20 'lock=e2e lock=dockerd' readme_in_docker
+  job all 30 'lock=e2e lock=dockerd' readme_in_docker
   job all 35 lock=e2e tests_under_load on_a_crowded_machine:tests
   job all 15 lock=e2e tests_as_user:{unprepared,prepared}
   job all 8 lock=e2e on_a_crowded_machine:chapters
@@ -68,7 +70,7 @@ run_slow_gates() {
   local account=$cache/gates/deep-${inputs:-}
   [[ -n ${resumes:-} && -n ${inputs:-} ]] || account=$scratch/account
   mkdir -p "$account"
-  touch "$account"/{builds,gates,jobs}
+  touch "$account"/{builds,gates,jobs} "$record"
   start_scheduler
 
   for name in "${declared[@]}"; do
@@ -114,8 +116,10 @@ estimate() {
 # Prints the record of these jobs: the commit, and each one's result.
 results() {
   local name
-  echo "The slow gates of commit ${commit:-(with uncommitted changes)}, on $(uname -srm) with $(nproc) CPUs, $(date -u +%F)"
-  for name in "$@"; do printf '%-8s %s\n' "${state_of[$name]/waiting/NOT RUN}" "$name"; done | sort -k 2V
+  echo "The slow gates of commit ${commit:-(with uncommitted changes)}"
+  for name in "$@"; do
+    if [ "${state_of[$name]}" = waiting ]; then printf '%-44s NOT RUN\n' "$name"; else grep "^$name " "$record"; fi
+  done | sort -V
 }
 
 # Sets `due` to those of these jobs that have to run.
@@ -123,7 +127,7 @@ find_due_jobs() {
   local name
   due=()
   for name in "$@"; do
-    key_of[$name]=$(job_inputs "$name") || key_of[$name]=
+    key_of[$name]=$(job_key "$name")
     if has_passed "$name"; then state_of[$name]=passed; else due+=("$name"); fi
   done
   [ $# = ${#due[@]} ] || echo "$(($# - ${#due[@]})) of $# jobs have already passed on these files"
@@ -131,7 +135,13 @@ find_due_jobs() {
 
 has_passed() {
   [ -n "${resumes:-}" ] || has_trait "$1" chapter || return 1
-  [ -n "${key_of[$1]}" ] && grep -qsxF "${key_of[$1]}" "$cache/gates/$1"
+  [ "${key_of[$1]}" != - ] && grep -qE "^$1 +passed +${key_of[$1]} " "$record"
+}
+
+# Prints a checksum of a job's inputs, or `-` if they are unknown.
+job_key() {
+  local known
+  if known=$(job_inputs "$1"); then sha256sum <<<"$known" | cut -c 1-12; else echo -; fi
 }
 
 # Prints what a job's result depends on. Fails if that is unknown, as with uncommitted changes.
@@ -153,14 +163,18 @@ job_inputs() {
 
 job_ended() {
   echo "$2" >>"$account/jobs"
-  if [ "${state_of[$1]}" = passed ]; then
-    [ "$1" != release ] || key_of[$1]=$(job_inputs release) || true
-    echo "${key_of[$1]:-}" >"$cache/gates/$1"
-  else
-    rm -f "$cache/gates/$1"
-    # The next attempt overwrites the log.
-    cp "$logs/$1.log" "$logs/$1.failed.log"
-  fi
+  # The next attempt overwrites the log.
+  [ "${state_of[$1]}" = passed ] || cp "$logs/$1.log" "$logs/$1.failed.log"
+  [[ $1 != prepare_* ]] || return 0
+
+  [ "$1" != release ] || key_of[$1]=$(job_key release)
+  local tested=${commit:--}
+  {
+    grep -v "^$1 " "$record" || true
+    printf '%-44s %-6s  %-12s  %-8s  %s  %s, %s CPUs  %s\n' "$1" "${state_of[$1]}" "${key_of[$1]}" "${tested:0:8}" "$(date -u +%F)" \
+      "$(uname -srm)" "$(nproc)" "${2#* in }"
+  } | sort -V >"$scratch/record"
+  cp "$scratch/record" "$record"
 }
 
 # Prints the failures among these jobs, and the times of all runs on these files.
