@@ -281,6 +281,12 @@ fn a_task_that_dies_every_few_seconds_doesnt_keep_running() {
         account.expect("check", 1, &["not yet: It keeps running."]);
     }
 
+    // The task keeps its timestamps through the break, which is longer than any of its lives.
+    account.expect("stop", 0, &[]);
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    account.expect("start", 0, &[]);
+    account.expect("check", 1, &["not yet: It keeps running."]);
+
     account.expect_on_manager("docker service update -d --args 'sleep infinity' till", "till");
     account.expect("check --wait", 0, &[]);
     account.expect("stop --discard", 0, &[]);

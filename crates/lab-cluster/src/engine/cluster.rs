@@ -37,6 +37,9 @@ struct Record {
     strict: bool,
     #[serde(default)]
     playground: bool,
+    /// When the boot began, in milliseconds since the Unix epoch.
+    #[serde(default)]
+    booted_ms: i64,
 }
 
 const RECORD: &str = "cluster.json";
@@ -189,6 +192,7 @@ pub fn boot(
         nodes,
         strict: spec.strict,
         playground: spec.playground,
+        booted_ms: booted.as_millisecond(),
     };
     let cluster = SandboxCluster { record, sandbox, daemon, helpers: Mutex::default() };
     if cache.is_some() {
@@ -438,6 +442,13 @@ impl Cluster for SandboxCluster {
     fn daemon_log(&self, node: &str) -> Result<Option<PathBuf>, EngineError> {
         self.node(node)?;
         Ok(Some(self.sandbox.node_dir(node).join(state::LOG)).filter(|log| log.exists()))
+    }
+
+    fn boot_period(&self) -> std::ops::Range<jiff::Timestamp> {
+        let began = jiff::Timestamp::from_millisecond(self.record.booted_ms).unwrap_or_default();
+        let written = fs::metadata(self.sandbox.dir().join(RECORD)).and_then(|file| file.modified());
+        let up = written.ok().and_then(|time| time.try_into().ok());
+        began..up.unwrap_or(began)
     }
 
     fn actions(&self) -> Option<Actions> {

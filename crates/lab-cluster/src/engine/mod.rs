@@ -495,6 +495,11 @@ pub trait Cluster: Send + Sync {
         Ok(None)
     }
 
+    /// Returns when the cluster last began to boot, and when it was up. If that isn't known, both are the Unix epoch.
+    fn boot_period(&self) -> std::ops::Range<jiff::Timestamp> {
+        std::ops::Range::default()
+    }
+
     /// Returns the record of what people do on the cluster, or `None` if the engine keeps none.
     fn actions(&self) -> Option<actions::Actions> {
         None

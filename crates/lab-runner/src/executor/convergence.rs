@@ -1,6 +1,7 @@
 //! Detects whether a swarm is still converging. A check that fails during that time may pass later, so its failure
 //! isn't reported as final.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
@@ -62,7 +63,7 @@ pub(super) struct Retry {
 
 /// Finds a task of `step` that last failed before `since`, and whose next attempt has no result yet.
 pub(super) fn pending_retry(cluster: &dyn Cluster, step: &Step, since: Timestamp) -> Option<Retry> {
-    retry_in(&Swarm::of(cluster, TIMEOUT)?, &step.checks, since, Timestamp::now())
+    retry_in(&Swarm::of(cluster, TIMEOUT)?, &step.checks, since, cluster.boot_period(), Timestamp::now())
 }
 
 /// Returns whether no change is in progress, including changes to services that `step` doesn't mention.
@@ -193,13 +194,19 @@ fn changing_node(cluster: &dyn Cluster, members: &[Member]) -> Option<String> {
     members.iter().find_map(|member| node_transition(cluster, &broken, member))
 }
 
-fn retry_in(swarm: &Swarm, checks: &[Check], since: Timestamp, now: Timestamp) -> Option<Retry> {
+fn retry_in(
+    swarm: &Swarm,
+    checks: &[Check],
+    since: Timestamp,
+    boot: Range<Timestamp>,
+    now: Timestamp,
+) -> Option<Retry> {
     let services = relevant(&swarm.services, checks);
     let service_of = |task: &Task| services.iter().find(|service| service.id == task.service);
     let is_wanted = |task: &&Task| matches!(&*task.desired_state, "running" | "ready");
     let reads_history = checks.iter().any(Check::reads_task_history);
     let is_waiting = |task: &&Task| match task.is_running() {
-        true => reads_history && history::unproven(&swarm.tasks, task, now).is_some(),
+        true => reads_history && history::unproven(&swarm.tasks, task, boot.clone(), now).is_some(),
         false => !is_stuck(task),
     };
     let is_recent = |task: &Task| task.status.since().is_some_and(|at| at >= since);
@@ -221,7 +228,7 @@ fn retry_in(swarm: &Swarm, checks: &[Check], since: Timestamp, now: Timestamp) -
     };
     Some(Retry {
         activity,
-        probation: history::last_life(&swarm.tasks, task).map(history::probation).unwrap_or_default(),
+        probation: history::last_life(&swarm.tasks, task, boot.start).map(history::probation).unwrap_or_default(),
     })
 }
 
@@ -357,7 +364,8 @@ mod tests {
             let status = json!({ "State": "rejected", "Timestamp": format!("2026-01-01T00:00:{failed_at}Z") });
             let service = json!({ "ID": "s", "Spec": { "Name": "bell" } });
             let task = json!({ "ServiceID": "s", "Slot": 1, "DesiredState": desired, "Status": status });
-            retry_in(&swarm(service, task), &[], "2026-01-01T00:00:10Z".parse().unwrap(), Timestamp::MAX).is_some()
+            let since = "2026-01-01T00:00:10Z".parse().unwrap();
+            retry_in(&swarm(service, task), &[], since, Range::default(), Timestamp::MAX).is_some()
         };
 
         assert!(is_pending("ready", "09"));
@@ -380,7 +388,7 @@ mod tests {
         let mut tasks = vec![task("running", "running", 12, 14), task("shutdown", "complete", 2, 12)];
         let mut is_pending = |tasks: &[serde_json::Value]| {
             swarm.tasks = query::TASKS.parse(&tasks.into()).unwrap();
-            retry_in(&swarm, &lab.steps[0].checks, at(10), at(15)).is_some()
+            retry_in(&swarm, &lab.steps[0].checks, at(10), at(0)..at(1), at(15)).is_some()
         };
         assert!(is_pending(&tasks));
         tasks.push(task("shutdown", "failed", 0, 2));

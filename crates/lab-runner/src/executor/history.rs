@@ -1,5 +1,6 @@
 //! Reads what a slot's earlier tasks say about its current one. This module does no I/O.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -18,9 +19,12 @@ const SHORT_LIFE: Duration = Duration::from_secs(30);
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// Returns how long the previous task in this one's slot lived, if this one hasn't clearly outlasted it yet.
-pub(super) fn unproven(all: &[Task], task: &Task, now: Timestamp) -> Option<Duration> {
-    let uptime = now.duration_since(task.status.since()?).unsigned_abs();
-    last_life(all, task).filter(|life| uptime < probation(*life))
+///
+/// A task keeps its timestamps through a stop or in a saved state, but its process starts over at some time during `boot`. In
+/// doubt, the previous task started early and this one late.
+pub(super) fn unproven(all: &[Task], task: &Task, boot: Range<Timestamp>, now: Timestamp) -> Option<Duration> {
+    let uptime = now.duration_since(task.status.since()?.max(boot.end)).unsigned_abs();
+    last_life(all, task, boot.start).filter(|life| uptime < probation(*life))
 }
 
 /// Returns how long a task has to run after one with this short life. No two crashes take exactly as long.
@@ -28,17 +32,22 @@ pub(super) fn probation(life: Duration) -> Duration {
     life + life / 4 + Duration::from_secs(1)
 }
 
-/// Returns the short life of the latest task with this one's slot and spec that has exited by itself.
-pub(super) fn last_life(all: &[Task], task: &Task) -> Option<Duration> {
+/// Returns the short life of the latest task with this one's slot and spec that has exited by itself. A life
+/// that spans the time when the cluster `booted` counts from then.
+pub(super) fn last_life(all: &[Task], task: &Task, booted: Timestamp) -> Option<Duration> {
     let failures = failures_like(all, task);
     let last =
         failures.clone().max_by_key(|failed| failed.status.since()).filter(|last| last.status.state != "rejected")?;
-    let age = last.status.since()?.duration_since(last.created_at.parse().ok()?).unsigned_abs();
+    let created: Timestamp = last.created_at.parse().ok()?;
+    let exited = last.status.since()?;
 
     // A replacement is created at once, but started only after the restart delay.
     let delay =
         last.spec.restart_policy.delay.map_or(RESTART_DELAY, |nanos| Duration::from_nanos(nanos.unsigned_abs()));
-    let life = if failures.count() > 1 { age.saturating_sub(delay) } else { age };
+    let started = if failures.count() > 1 { created.checked_add(delay).ok()? } else { created };
+
+    let started = if (started..exited).contains(&booted) { booted } else { started };
+    let life = exited.duration_since(started).try_into().unwrap_or_default();
     (life <= SHORT_LIFE).then_some(life)
 }
 
@@ -77,16 +86,36 @@ mod tests {
         assert!(!is_crash_loop(["task: non-zero exit (137): the container's shim was killed"; 2]));
     }
 
-    #[test]
-    fn a_task_is_unproven_until_it_has_outlasted_a_short_lived_predecessor() {
+    /// Calls [`unproven`] for a task that has run since second 100, after tasks with these states and times of creation and exit.
+    /// The boot takes two seconds.
+    fn short_life(booted: i64, now: i64, history: &[(&str, i64, i64)]) -> Option<u64> {
         let at = |second: i64| Timestamp::from_second(second).unwrap();
         let task = |state: &str, created, changed| json!({ "Slot": 1, "CreatedAt": at(created).to_string(), "Status": { "State": state, "Timestamp": at(changed).to_string() } });
-        let life_at = |now, history: &[(&str, i64, i64)]| {
-            let mut tasks = vec![task("running", 95, 100)];
-            tasks.extend(history.iter().map(|&(state, created, ended)| task(state, created, ended)));
-            let tasks = TASKS.parse(&tasks.into()).unwrap();
-            unproven(&tasks, &tasks[0], at(now)).map(|life| life.as_secs())
-        };
+
+        let mut tasks = vec![task("running", 95, 100)];
+        tasks.extend(history.iter().map(|&(state, created, ended)| task(state, created, ended)));
+        let tasks = TASKS.parse(&tasks.into()).unwrap();
+        unproven(&tasks, &tasks[0], at(booted)..at(booted + 2), at(now)).map(|life| life.as_secs())
+    }
+
+    #[test]
+    fn time_in_a_stopped_lab_is_no_part_of_a_life() {
+        assert_eq!(short_life(90, 100, &[("complete", 0, 95)]), Some(5));
+        assert_eq!(short_life(90, 100, &[("complete", -9, 0), ("complete", 0, 95)]), Some(5));
+        assert_eq!(short_life(50, 100, &[("complete", 0, 95)]), None);
+
+        assert_eq!(short_life(900, 909, &[("complete", 90, 95)]), Some(5));
+        assert_eq!(short_life(900, 910, &[("complete", 90, 95)]), None);
+        assert_eq!(
+            short_life(900, 903, &[("complete", 0, 95)]),
+            None,
+            "a life before the stop stays as long as it was"
+        );
+    }
+
+    #[test]
+    fn a_task_is_unproven_until_it_has_outlasted_a_short_lived_predecessor() {
+        let life_at = |now, history: &[(&str, i64, i64)]| short_life(0, now, history);
 
         let every_six_seconds = [("failed", 78, 84), ("complete", 84, 95)];
         assert_eq!(life_at(106, &every_six_seconds), Some(6));

@@ -105,7 +105,7 @@ impl<'c> Observer<'c> {
 
         let now = jiff::Timestamp::now();
         let mut running = tasks.iter().filter(|task| followed.contains(&task.id));
-        let life = running.find_map(|task| history::unproven(&tasks, task, now))?;
+        let life = running.find_map(|task| history::unproven(&tasks, task, self.cluster.boot_period(), now))?;
         Some(format!(
             "tasks that keep running: the previous one exited after {} s, and its replacement hasn't outlasted it",
             life.as_secs()
