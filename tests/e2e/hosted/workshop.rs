@@ -61,12 +61,22 @@ fn a_full_host_queues_and_an_idle_lab_makes_room() {
     ada.open(&chapter());
     ada.run("manager1", "echo oolong > tea");
 
-    let mut bob = host.student("bob");
-    bob.say(&super::client::with(&chapter(), "open"));
-    bob.until(|bob| bob.at("/activity").as_str().is_some_and(|text| text.contains("number 1 in the queue")));
-    assert_eq!(host.seats()["bob"]["activity"], "in the queue");
+    // Ada keeps working until Bob is in the queue, however long his seat takes to start.
+    let mut bob = std::thread::scope(|scope| {
+        let arrival = scope.spawn(|| {
+            let mut bob = host.student("bob");
+            bob.say(&super::client::with(&chapter(), "open"));
+            bob.until(|bob| bob.at("/activity").as_str().is_some_and(|text| text.contains("number 1 in the queue")));
+            assert_eq!(host.seats()["bob"]["activity"], "in the queue");
+            bob
+        });
+        while !arrival.is_finished() {
+            ada.run("manager1", "sleep 0.2");
+        }
+        arrival.join().unwrap()
+    });
     bob.awaits("/lab/state", "on");
-    ada.until(|ada| ada.at("/paused").is_string());
+    ada.until(|ada| ada.at("/paused").is_string() && ada.at("/lab/state") != "on");
 
     bob.does(json!({ "do": "close" }));
     ada.say(&json!({ "do": "look", "chapter": "chapter-3" }));

@@ -113,13 +113,14 @@ async fn serve_page(served: Arc<Served>, mut stream: UnixStream) {
 impl Seat {
     /// Takes over the host's orders, starts any work that is due, and answers with the status.
     fn obey(&self, app: &Arc<AppState>, orders: Orders) {
+        // Read this first: a start or a stop that ends meanwhile would leave `has_cluster` out of date.
+        let (_, _, is_preparing) = app.position();
         let active = app.active().ok();
         let progress = active.as_ref().and_then(|active| progress_of(active, orders.helped));
         let has_cluster = active.is_some_and(|active| active.cluster().is_ok());
-        let (_, _, is_preparing) = app.position();
 
         let mut shared = lock(&self.shared);
-        shared.status.is_running = has_cluster && !is_preparing;
+        shared.set_running(has_cluster && !is_preparing, Instant::now());
         shared.status.progress = progress;
         shared.status.is_finished = self.exam.as_ref().is_some_and(Exam::is_finished);
         if !has_cluster && !is_preparing && shared.turns == 0 {

@@ -36,10 +36,32 @@ pub struct Shared {
     tickets: u64,
     /// The number of [`Turn`] guards.
     pub turns: usize,
+    /// When the student last typed or clicked, or their lab became usable.
     pub last_input: Instant,
     pub last_page: Instant,
     /// Whether the lab is to be resumed, because the student has returned.
     pub has_returned: bool,
+}
+
+impl Shared {
+    fn new(now: Instant) -> Self {
+        Self {
+            orders: Orders::default(),
+            status: Status::default(),
+            tickets: 0,
+            turns: 0,
+            last_input: now,
+            last_page: now,
+            has_returned: false,
+        }
+    }
+
+    /// Records whether the lab is usable. A student who waits for that, in the queue or during a start, isn't idle.
+    pub fn set_running(&mut self, is_running: bool, now: Instant) {
+        if !std::mem::replace(&mut self.status.is_running, is_running) {
+            self.last_input = now;
+        }
+    }
 }
 
 /// While this guard exists, the seat keeps its right to run a lab.
@@ -54,20 +76,11 @@ impl Drop for Turn<'_> {
 impl Seat {
     pub fn new(settings: Settings, place: lab_sandbox::seat::Seat, content: &Content) -> Result<Self, CliError> {
         let exam = settings.exam.as_ref().map(|(folder, id)| Exam::open(folder, id, &place.dir, content));
-        let shared = Shared {
-            orders: Orders::default(),
-            status: Status::default(),
-            tickets: 0,
-            turns: 0,
-            last_input: Instant::now(),
-            last_page: Instant::now(),
-            has_returned: false,
-        };
         Ok(Self {
             exam: exam.transpose()?,
             settings,
             place,
-            shared: Mutex::new(shared),
+            shared: Mutex::new(Shared::new(Instant::now())),
             ordered: Condvar::new(),
             is_working: AtomicBool::new(false),
         })
@@ -105,8 +118,6 @@ impl Seat {
             shared = self.ordered.wait(shared).unwrap_or_else(PoisonError::into_inner);
         };
 
-        // The wait wasn't idleness.
-        shared.last_input = Instant::now();
         drop(shared);
         let turn = Turn(self);
         has_room.then_some(turn)
@@ -121,4 +132,21 @@ pub fn report(status: &Status) {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn idle_time_counts_from_when_the_lab_is_usable() {
+        let began = Instant::now();
+        let at = |second| began + Duration::from_secs(second);
+        let mut shared = Shared::new(began);
+
+        for (second, is_running) in [(1, false), (40, true), (41, true), (90, true)] {
+            shared.set_running(is_running, at(second));
+        }
+        assert_eq!(shared.last_input, at(40));
+    }
 }
