@@ -45,6 +45,7 @@ declare_jobs() {
   job all 35 lock=e2e tests_under_load on_a_crowded_machine:tests
   job all 15 lock=e2e tests_as_user:{unprepared,prepared}
   job all 8 lock=e2e on_a_crowded_machine:chapters
+  job all 4 lock=e2e tests_without_namespaces
   job all 10 'after=release lock=e2e' grades_match_the_lab:assignments class_of_forty_is_graded
 
   # These mostly wait.
@@ -52,6 +53,7 @@ declare_jobs() {
   job 65 17 'after=release lock=repairs' labs_at_a_persons_pace:{walk,resume,sittings}
   job 30 15 after=release real_software_runs
   job 50 6 'after=release lock=e2e lock=dockerd' labs_in_containers
+  job 50 1 'lock=e2e lock=dockerd' chapter_in_containers
   job 10 7 after=release "${all_chapters[@]/#/checks_fail_then_pass:}"
   job 15 2 after=release "${all_chapters[@]/#/labs_without_fib_and_numgen:}"
   job 80 3 after=release packages_install

@@ -53,6 +53,8 @@ chapter_in_containers() (
   DOCKER_HOST=unix://$scratch/chapter/docker.sock cargo run --quiet --features docker -- run chapter-1 --engine docker
 )
 
+prepare_chapter_in_containers() { cargo build --quiet --features docker; }
+
 # The README's two commands pass in a container, with --privileged and with the options that swarmlab recommends.
 readme_in_docker() (
   # Debian 12's Docker can't do --privileged where root lacks a capability.

@@ -27,6 +27,8 @@ tests_without_namespaces() {
   grep -q remedy: "$scratch/refusal"
 }
 
+prepare_tests_without_namespaces() { build_tests; }
+
 # All tests as an ordinary user on an unprepared machine, and the end-to-end tests on the prepared one. Both run under load.
 tests_as_user() {
   local runner="target.'cfg(unix)'.runner = ['$PWD/.ci/as-user', '$user']"
