@@ -226,7 +226,13 @@ impl Student {
             u32::try_from(all.find(|one| one["name"] == name && one["ended"] == false)?["number"].as_u64()?).ok()
         };
         self.does(json!({ "do": "terminal", "name": name, "rows": 24, "columns": 500 }));
-        self.until(|student| number(student).is_some_and(|number| student.screens.contains_key(&number)));
+
+        // A greeting may arrive without the prompt, which would then pass for the end of the first command.
+        let prompt = format!("{name}$");
+        self.until(|student| {
+            let screen = number(student).and_then(|number| student.screens.get(&number));
+            screen.is_some_and(|screen| screen.contains(&prompt))
+        });
         number(self).unwrap()
     }
 
