@@ -7,12 +7,12 @@
 # The README's test command on an unprepared machine, and then the tests that skipped there on the prepared one.
 tests() {
   local skipped name
-  .ci/unprepared cargo test --no-fail-fast 2>&1 | tee "$scratch/unprepared"
+  log_tests "$scratch/unprepared" .ci/unprepared cargo test --no-fail-fast
   mapfile -t skipped < <(sed -n 's/.*SKIPPED \([^ ]*\): needs .*/\1/p' "$scratch/unprepared" | sort -u)
   [ ${#skipped[@]} -gt 0 ] || { echo "no test reported a skip, although Docker's CLI was hidden" >&2; return 1; }
 
   say "the ${#skipped[@]} tests that skipped, on the prepared machine"
-  cargo test --no-fail-fast --tests -- --exact "${skipped[@]}" 2>&1 | tee "$scratch/prepared"
+  log_tests "$scratch/prepared" cargo test --no-fail-fast --tests -- --exact "${skipped[@]}"
   for name in "${skipped[@]}"; do
     grep -qF "test $name ..." "$scratch/prepared" || { echo "$name skipped, and didn't run again" >&2; return 1; }
   done
@@ -103,9 +103,19 @@ prepare_invariants_in_simulation() {
 
 build_tests() { cargo test --quiet --no-run; }
 
+# log_tests FILE COMMAND...: copies the command's output to the file. If it fails, each panic's message and its callers in tests/e2e
+# are repeated at the end, where a shortened log keeps them.
+log_tests() {
+  "${@:2}" 2>&1 | tee "$1" && return
+  local status=$?
+  say "why the tests failed"
+  awk '/^thread .* panicked at / { left = 10 } /^stack backtrace:/ { left = 0 } left-- > 0 || /^ +[0-9]+: e2e::[^{]*$/' "$1" | cut -c 1-1000
+  return $status
+}
+
 # Like `cargo test`, but fails if no test ran, as after a module is renamed.
 some_tests() {
-  cargo test "$@" 2>&1 | tee "$scratch/tests"
+  log_tests "$scratch/tests" cargo test "$@"
   grep -aq '^test result: ok\. [1-9]' "$scratch/tests" || { echo "no test matches: cargo test $*" >&2; return 1; }
 }
 
