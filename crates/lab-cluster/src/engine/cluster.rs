@@ -198,7 +198,7 @@ pub fn boot(
     if cache.is_some() {
         cluster.serve_images(spec)?;
     }
-    cluster.bring_up(spec, saved, booted, progress)?;
+    cluster.bring_up(spec, saved, progress)?;
 
     progress(Progress::Done { elapsed: started.elapsed() });
     Ok(Box::new(cluster))
@@ -264,13 +264,11 @@ impl SandboxCluster {
         spec.heartbeat.unwrap_or(formation::HEARTBEAT)
     }
 
-    /// Turns an empty sandbox into a running cluster, which is either new or in the `saved` state. The sandbox began
-    /// to boot at `booted`.
+    /// Turns an empty sandbox into a running cluster, which is either new or in the `saved` state.
     fn bring_up(
         &self,
         spec: &ClusterSpec,
         saved: Option<ResumeRecord>,
-        booted: jiff::Timestamp,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), EngineError> {
         let powered_off = match &saved {
@@ -287,7 +285,7 @@ impl SandboxCluster {
             self.forward_ports(spec.listen);
         }
         if let Some(saved) = saved {
-            saved.restore(self, booted);
+            saved.restore(self, self.boot_period().start);
         }
 
         // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an

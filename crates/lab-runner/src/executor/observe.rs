@@ -103,9 +103,10 @@ impl<'c> Observer<'c> {
         let followed = self.followed.borrow().get(&check.id)?.clone();
         let tasks = query::TASKS.parse(&*self.get(self.manager(&check.node), query::TASKS.path).ok()?).ok()?;
 
+        let boot = self.cluster.boot_period();
         let now = jiff::Timestamp::now();
         let mut running = tasks.iter().filter(|task| followed.contains(&task.id));
-        let life = running.find_map(|task| history::unproven(&tasks, task, self.cluster.boot_period(), now))?;
+        let life = running.find_map(|task| history::unproven(&tasks, task, boot.clone(), now))?;
         Some(format!(
             "tasks that keep running: the previous one exited after {} s, and its replacement hasn't outlasted it",
             life.as_secs()
