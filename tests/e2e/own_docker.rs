@@ -4,12 +4,13 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::private_machine;
-use crate::support::{Account, User, eventually, subdirectories, users};
+use crate::support::{Account, User, eventually, subdirectories, users, within};
 
 const SOCKET: &str = "/run/docker.sock";
 const CHAPTER: &str = include_str!("../fixtures/release-0.2.0/course/book/src/chapter-7.md");
@@ -31,7 +32,8 @@ impl Dockerd {
         command.arg("--config-file").arg(config).arg("--data-root").arg(self.dir.path().join("data"));
         self.process = Some(command.stdout(Stdio::null()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap());
 
-        eventually("dockerd listens", || {
+        // After a restart on a busy machine, Docker spends many seconds on its firewall rules.
+        within(Duration::from_mins(1), "dockerd listens", || {
             let log = fs::read_to_string(&log).unwrap();
             if log.contains("API listen") { Ok(()) } else { Err(log) }
         });

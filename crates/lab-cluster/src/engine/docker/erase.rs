@@ -25,8 +25,7 @@ pub fn run(host: &str, disk_dir: &Path) -> Result<(), SandboxError> {
     let parts = switch::parts(scratch.path())?;
 
     runtime.block_on(async {
-        let docker = Docker::connect_with_unix(host, TIMEOUT, API_DEFAULT_VERSION);
-        let docker = docker.map_err(|error| docker_error("respond", &error))?;
+        let docker = connect(host).await.map_err(|error| docker_error("respond", &error))?;
         let image = format!("{IMAGE}:{}", objects::import_image(&docker, &parts).await?);
         let erased = run_to_completion(&docker, container(&image, disk_dir, &parts)).await;
 
@@ -37,6 +36,11 @@ pub fn run(host: &str, disk_dir: &Path) -> Result<(), SandboxError> {
 
         erased.map_err(|error| docker_error("run the container that deletes them", &error))
     })
+}
+
+/// Connects with an API version that the engine serves. Docker refuses a client that is newer than itself.
+async fn connect(host: &str) -> Result<Docker, Error> {
+    Docker::connect_with_unix(host, TIMEOUT, API_DEFAULT_VERSION)?.negotiate_version().await
 }
 
 /// Runs a container. An exit code other than 0 is an error.
