@@ -285,7 +285,7 @@ impl SandboxCluster {
             self.forward_ports(spec.listen);
         }
         if let Some(saved) = saved {
-            saved.restore(self, self.boot_period().start);
+            saved.restore(self);
         }
 
         // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an

@@ -117,9 +117,9 @@ impl ResumeRecord {
         off.iter().try_for_each(|node| sandbox.kill_node(node)).map(|()| off)
     }
 
-    /// Unlocks the managers, restarts the saved containers and pauses the nodes that were paused. `booted` is the time at which
-    /// the cluster began to boot. If one of these steps fails, the error is printed and the remaining steps still run.
-    pub fn restore(&self, cluster: &dyn Cluster, booted: Timestamp) {
+    /// Unlocks the managers, restarts the saved containers and pauses the nodes that were paused. If one of these
+    /// steps fails, the error is printed and the remaining steps still run.
+    pub fn restore(&self, cluster: &dyn Cluster) {
         // Each request waits for a leader, whose election needs the other managers.
         std::thread::scope(|scope| {
             for (node, key) in &self.unlock_keys {
@@ -127,7 +127,7 @@ impl ResumeRecord {
             }
         });
 
-        let containers = if self.running { self.interrupted(cluster, booted) } else { self.containers.clone() };
+        let containers = if self.running { self.interrupted(cluster) } else { self.containers.clone() };
         for (node, ids) in &containers {
             for id in ids {
                 if let Err(why) = call(cluster, node, "POST", &format!("/containers/{id}/start")) {
@@ -144,8 +144,9 @@ impl ResumeRecord {
 
     /// Returns the standalone containers that were running when the lab lost power. When a daemon starts, it marks such
     /// containers as exited and uses the current time as their exit time. This function therefore selects the
-    /// containers whose exit time is at or after `booted`.
-    fn interrupted(&self, cluster: &dyn Cluster, booted: Timestamp) -> BTreeMap<String, Vec<String>> {
+    /// containers whose exit time is at or after the start of the boot.
+    fn interrupted(&self, cluster: &dyn Cluster) -> BTreeMap<String, Vec<String>> {
+        let booted = cluster.boot_period().start;
         let mut containers = self.standalone(cluster, "/containers/json?all=1");
         for (node, ids) in &mut containers {
             ids.retain(|id| {
