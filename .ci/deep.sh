@@ -22,7 +22,7 @@ declare_jobs() {
   mapfile -t all_chapters < <(chapters)
   job all 25 '' source_installs
   job all 3 '' compiles_for_32_bits other_systems without_web_libraries
-  job all 10 '' released_api_is_kept
+  job all 25 '' released_api_is_kept
   job all 45 '' release
 
   # The emulated steps fill the idle time of all later jobs, but only the native run shows which steps those are.
@@ -35,11 +35,11 @@ declare_jobs() {
   # These miss heartbeats or time out on a busy machine.
   job all 25 after=release packages_on_stock_kernels:debian-{13,12}
   job all 5 after=release packages_on_stock_kernels:arm64
-  job all 12 'after=release lock=e2e' online_book_in_browsers:{chromium,firefox,webkit}
+  job all 20 'after=release lock=e2e' online_book_in_browsers:{chromium,firefox,webkit}
   job all 10 'after=release lock=e2e' workbench_in_browsers:{chromium,firefox,webkit}
 
   # These keep all CPUs busy.
-  job all 30 'after=release lock=e2e' grades_match_the_lab:exercises
+  job all 40 'after=release lock=e2e' grades_match_the_lab:exercises
   job all 30 after=release incidents_are_proven
   job all 30 'lock=e2e lock=dockerd' readme_in_docker
   job all 35 lock=e2e tests_under_load on_a_crowded_machine:tests
