@@ -15,6 +15,8 @@ use crate::workbench::homework;
 
 /// How much work a crash may lose.
 const CRASH_WINDOW: Duration = Duration::from_secs(10);
+/// When the set-up of an incident counts as hung. It deploys the whole shop, on a machine whose clock slows down with the computer.
+const SET_UP_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// An ordinary user who publishes a copy of the book under `/course/`, from an archive like the release's.
 struct Publisher {
@@ -530,6 +532,7 @@ fn an_incident_is_solved_and_its_record_outlasts_the_machine() {
     browser.click_text(".wb-next-incident button", "Open an incident");
     browser.until_text(".wb-status", "Setting up");
     log("booted");
+    browser.within(SET_UP_TIMEOUT, "document.querySelector('.wb-incident blockquote') !== null");
     browser.until_text(".wb-incident blockquote", "Nobody can check out");
     log("ready");
 

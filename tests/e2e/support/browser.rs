@@ -378,9 +378,14 @@ impl Browser {
 
     /// Waits until an expression yields `true`, or a promise of it.
     pub fn until_resolved(&mut self, expression: &str) {
+        self.within(TIMEOUT, expression);
+    }
+
+    /// Like [`Self::until_resolved`], for something that takes longer than one action of a reader.
+    pub fn within(&mut self, timeout: Duration, expression: &str) {
         let began = Instant::now();
         while self.evaluate(expression) != Ok(true.into()) {
-            assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}\n{}", self.value(SHOWN));
+            assert!(began.elapsed() < timeout, "not true within {timeout:?}: {expression}\n{}", self.value(SHOWN));
             std::thread::sleep(Duration::from_millis(20));
         }
     }
