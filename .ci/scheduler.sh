@@ -11,6 +11,10 @@ capacity=$(($(nproc) * 100))
 # cgroup v2, labs leave the group too. A job is then only a process and its descendants.
 cgroups=/sys/fs/cgroup/cpuacct/ci-$(sha256sum <<<"$cache" | cut -c 1-12)
 
+# With autogrouping, Linux shares the CPUs out by session first, and every lab and browser has its own. `nice` alone would give way to
+# none of them, so the command gets a session too, whose share is the smallest.
+at_lowest_priority=(setsid --wait nice -n 19 sh -c '[ ! -e /proc/self/autogroup ] || echo 19 >/proc/self/autogroup; exec "$@"' --)
+
 declared=() queue=()
 declare -A cpu_of=() minutes_of=() traits_of=() state_of=() pid_of=() start_of=()
 
@@ -87,7 +91,7 @@ start_jobs() {
     if has_trait "$name" background || ! is_ready "$name"; then continue; fi
     used=$(cpu_in_use foreground)
     if ((used > 0 && used + ${cpu_of[$name]} > capacity)); then is_full=1 && break; fi
-    start_job "$name" 0
+    start_job "$name"
   done
 
   # One background job always runs. More of them start only on CPUs that no other job wants.
@@ -95,7 +99,7 @@ start_jobs() {
     if ! has_trait "$name" background || ! is_ready "$name"; then continue; fi
     used=$(cpu_in_use background)
     if ((used > 0 && (is_full || used + $(cpu_in_use foreground) + ${cpu_of[$name]} > capacity))); then break; fi
-    start_job "$name" 19
+    start_job "$name" "${at_lowest_priority[@]}"
   done
 }
 
@@ -122,13 +126,13 @@ is_ready() {
   done
 }
 
-# JOB NICENESS
+# JOB [WRAPPER...]
 start_job() {
   local name=$1 group=$cgroups/${1/:/.}
   (
     if [ -d "$cgroups" ]; then mkdir -p "$group" && echo "$BASHPID" >"$group/cgroup.procs"; fi
     # A script's asynchronous commands ignore these signals, and the tests would inherit that.
-    env --default-signal=INT,QUIT nice -n "$2" .ci/run --job "$name" "$scratch" && status=0 || status=$?
+    env --default-signal=INT,QUIT "${@:2}" .ci/run --job "$name" "$scratch" && status=0 || status=$?
     LC_ALL=C times >"$scratch/$name.times"
     exit "$status"
   ) </dev/null >"$logs/$name.log" 2>&1 8>&- &
