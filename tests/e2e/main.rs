@@ -12,6 +12,7 @@ extern crate test_skip;
 mod access_keys;
 mod accidents;
 mod addresses;
+mod browser_clicks;
 mod build;
 mod check_waits;
 mod classroom;

@@ -36,13 +36,17 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const AIM_AT: &str = "(target) => {
     target.scrollIntoView({ block: 'center', behavior: 'instant' });
     window.hit = null;
+
+    /* An element that was replaced under the pressed button got no click. Its listener is still there, and would cancel this one. */
+    window.aim?.abort();
+    window.aim = new AbortController();
     addEventListener('click', (event) => {
         window.hit = target.contains(event.target);
         if (window.hit) return;
         event.stopPropagation();
         event.preventDefault();
         window.missed = event.target.outerHTML.slice(0, 300);
-    }, { capture: true, once: true });
+    }, { capture: true, once: true, signal: window.aim.signal });
 
     /* Firefox refuses to point outside the window, where a sidebar is while it slides in. */
     const within = (at, size) => Math.max(0, Math.min(Math.round(at), size - 1));
