@@ -228,7 +228,7 @@ fn retry_in(
     };
     Some(Retry {
         activity,
-        probation: history::last_life(&swarm.tasks, task, boot.start).map(history::probation).unwrap_or_default(),
+        probation: history::life_to_outlast(&swarm.tasks, task, boot.start).map(history::probation).unwrap_or_default(),
     })
 }
 

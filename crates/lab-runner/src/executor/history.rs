@@ -18,13 +18,13 @@ const SHORT_LIFE: Duration = Duration::from_secs(30);
 /// Docker's default.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
-/// Returns how long the previous task in this one's slot lived, if this one hasn't clearly outlasted it yet.
+/// Returns how long an earlier task in this one's slot lived, if this one hasn't clearly outlasted it yet.
 ///
 /// A task keeps its timestamps through a stop or in a saved state, but its process starts over at some time during `boot`. In
-/// doubt, the previous task started early and this one late.
+/// doubt, the earlier task started early and this one late.
 pub(super) fn unproven(all: &[Task], task: &Task, boot: Range<Timestamp>, now: Timestamp) -> Option<Duration> {
     let uptime = now.duration_since(task.status.since()?.max(boot.end)).unsigned_abs();
-    last_life(all, task, boot.start).filter(|life| uptime < probation(*life))
+    life_to_outlast(all, task, boot.start).filter(|life| uptime < probation(*life))
 }
 
 /// Returns how long a task has to run after one with this short life. No two crashes take exactly as long.
@@ -32,23 +32,30 @@ pub(super) fn probation(life: Duration) -> Duration {
     life + life / 4 + Duration::from_secs(1)
 }
 
-/// Returns the short life of the latest task with this one's slot and spec that has exited by itself. A life
+/// Returns the longest short life among the tasks with this one's slot and spec that have exited by themselves.
+///
+/// Any single life may mislead: a stop of the lab or a `docker kill` cuts it short, and an earlier stop makes it look long. A life
 /// that spans the time when the cluster `booted` counts from then.
-pub(super) fn last_life(all: &[Task], task: &Task, booted: Timestamp) -> Option<Duration> {
+pub(super) fn life_to_outlast(all: &[Task], task: &Task, booted: Timestamp) -> Option<Duration> {
     let failures = failures_like(all, task);
-    let last =
-        failures.clone().max_by_key(|failed| failed.status.since()).filter(|last| last.status.state != "rejected")?;
-    let created: Timestamp = last.created_at.parse().ok()?;
-    let exited = last.status.since()?;
-
     // A replacement is created at once, but started only after the restart delay.
-    let delay =
-        last.spec.restart_policy.delay.map_or(RESTART_DELAY, |nanos| Duration::from_nanos(nanos.unsigned_abs()));
-    let started = if failures.count() > 1 { created.checked_add(delay).ok()? } else { created };
+    let delay = match failures.clone().count() {
+        0 | 1 => Duration::ZERO,
+        _ => task.spec.restart_policy.delay.map_or(RESTART_DELAY, |nanos| Duration::from_nanos(nanos.unsigned_abs())),
+    };
 
-    let started = if (started..exited).contains(&booted) { booted } else { started };
-    let life = exited.duration_since(started).try_into().unwrap_or_default();
-    (life <= SHORT_LIFE).then_some(life)
+    let life = |failed: &Task| {
+        let created: Timestamp = failed.created_at.parse().ok()?;
+        let started = created.checked_add(delay).ok()?;
+        let exited = failed.status.since()?;
+        let started = if (started..exited).contains(&booted) { booted } else { started };
+        Some(exited.duration_since(started).try_into().unwrap_or_default())
+    };
+    failures
+        .filter(|failed| failed.status.state != "rejected")
+        .filter_map(life)
+        .filter(|life| *life <= SHORT_LIFE)
+        .max()
 }
 
 /// Returns whether this task's slot is in a crash loop, in which case a replacement task is expected to fail too.
@@ -111,6 +118,15 @@ mod tests {
             None,
             "a life before the stop stays as long as it was"
         );
+    }
+
+    #[test]
+    fn one_odd_life_doesnt_hide_a_crash_loop() {
+        let after = |booted, last| short_life(booted, 106, &[("complete", 40, 51), ("complete", 51, 62), last]);
+
+        assert_eq!(after(99, ("failed", 62, 99)), Some(6), "an earlier stop stretched it");
+        assert_eq!(after(98, ("complete", 62, 99)), Some(6), "its exit was reported after the boot");
+        assert_eq!(after(0, ("failed", 89, 95)), Some(6), "someone killed it");
     }
 
     #[test]

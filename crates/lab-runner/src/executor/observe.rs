@@ -108,7 +108,7 @@ impl<'c> Observer<'c> {
         let mut running = tasks.iter().filter(|task| followed.contains(&task.id));
         let life = running.find_map(|task| history::unproven(&tasks, task, boot.clone(), now))?;
         Some(format!(
-            "tasks that keep running: the previous one exited after {} s, and its replacement hasn't outlasted it",
+            "tasks that keep running: an earlier one exited after {} s, and the current one hasn't outlasted it",
             life.as_secs()
         ))
     }
