@@ -107,7 +107,7 @@ impl Exam {
         let Some(elapsed) = timer.elapsed_ms.map(Duration::from_millis) else { return Clock::Waiting };
         match self.length_for(student).saturating_sub(elapsed) {
             Duration::ZERO => Clock::Over,
-            left => Clock::Running(left.as_secs() + 1),
+            left => Clock::Running(left.as_secs() + u64::from(left.subsec_nanos() > 0)),
         }
     }
 }
@@ -158,8 +158,8 @@ mod tests {
 
         timer.start();
         timer.tick(Duration::from_secs(600));
-        assert_eq!(exam.clock(timer, "bob"), Clock::Running(2));
+        assert_eq!(exam.clock(timer, "bob"), Clock::Running(1));
         timer.tick(Duration::from_secs(1));
-        assert_eq!([exam.clock(timer, "bob"), exam.clock(timer, "ada")], [Clock::Over, Clock::Running(61)]);
+        assert_eq!([exam.clock(timer, "bob"), exam.clock(timer, "ada")], [Clock::Over, Clock::Running(60)]);
     }
 }
