@@ -32,7 +32,7 @@ impl Dockerd {
         command.arg("--config-file").arg(config).arg("--data-root").arg(self.dir.path().join("data"));
         self.process = Some(command.stdout(Stdio::null()).stderr(fs::File::create(&log).unwrap()).spawn().unwrap());
 
-        // After a restart on a busy machine, Docker spends many seconds on its firewall rules.
+        // On a busy machine, a restart of Docker can take many seconds.
         within(Duration::from_mins(1), "dockerd listens", || {
             let log = fs::read_to_string(&log).unwrap();
             if log.contains("API listen") { Ok(()) } else { Err(log) }
